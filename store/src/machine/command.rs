@@ -43,6 +43,10 @@ pub(super) const FORMAT_LEASES_FOLLOW: u32 = 3;
 /// Since this format, the versions of the network that operators apply are kept.
 pub(super) const FORMAT_VERSIONS_KEPT: u32 = 3;
 
+/// Since this format, allowances that were once larger stop counting, and a session that is proven gone holds no lease
+/// back for what was acknowledged later.
+pub(super) const FORMAT_WAITS_END: u32 = 3;
+
 /// The content of one log entry.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CommandBatch {

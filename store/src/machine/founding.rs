@@ -116,6 +116,7 @@ impl Machine {
     /// Founds the cluster from the rows taken. Builds the indexes, and sets the time from which ranges are granted.
     fn end_restoring(&mut self, how: Restored) {
         self.restoring = false;
+        self.allowances.detach();
         // The cluster that is lost may itself have waited for the promises of one before it.
         let waited =
             if self.format >= FORMAT_LEASES_FOLLOW { self.grants_held_until } else { ClusterTime::ZERO };

@@ -93,6 +93,7 @@ impl Machine {
             };
             out.outcomes.push(outcome);
         }
+        self.lower_allowances();
         self.sort_out_held_back();
         self.run_due(&mut out);
         self.sort_out_held_back();

@@ -6,7 +6,7 @@
 use super::Machine;
 use super::command::check_format;
 use super::leases::Conflict;
-use super::network::PoolState;
+use super::network::{Allowances, PoolState};
 use super::outcome::Applied;
 use super::ranges::RangeState;
 use super::reconfigure::Reconfigure;
@@ -16,7 +16,6 @@ use super::state::Cluster;
 use crate::row::{Row, RowError};
 use leasehold_proto::convert::{ConvertError, address};
 use leasehold_proto::lease::Lease;
-use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::network::Network;
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::registration::Registration;
@@ -101,6 +100,7 @@ impl Machine {
             Some(c) => (c.name.clone(), u32::from(c.incarnation), c.server_duid_seed.to_vec()),
             None => Default::default(),
         };
+        let (timing_max, timing_lowering) = self.allowances.to_row();
         v1::ClusterRow {
             format_version: self.format(),
             cluster,
@@ -113,7 +113,8 @@ impl Machine {
             applied_index: self.applied.0,
             grants_held_until_ms: self.grants_held_until.as_millis(),
             restoring: self.restoring,
-            timing_max: self.timing_max.map(timing_row),
+            timing_max,
+            timing_lowering,
             reconfigure_secret: self.reconfigure.secret.as_ref().map(Into::into),
             reconfigure_orders: self.reconfigure.orders,
         }
@@ -209,7 +210,7 @@ impl Machine {
         self.applied = LogIndex(row.applied_index);
         self.grants_held_until = ClusterTime::from_millis(row.grants_held_until_ms);
         self.restoring = row.restoring;
-        self.timing_max = row.timing_max.map(timing);
+        self.allowances = Allowances::from_row(row);
         let secret =
             row.reconfigure_secret.as_ref().map(ReconfigureSecret::try_from).transpose().map_err(text)?;
         self.reconfigure = Reconfigure { secret, orders: row.reconfigure_orders };
@@ -227,12 +228,4 @@ fn text(error: ConvertError) -> String {
 
 fn decode<M: Message + Default>(value: &[u8]) -> Result<M, String> {
     M::decode(value).map_err(|e| e.to_string())
-}
-
-fn timing(row: v1::Timing) -> Timing {
-    Timing { rho_ppm: row.rho_ppm, flight_ms: row.flight_ms, send_ms: row.send_ms }
-}
-
-fn timing_row(timing: Timing) -> v1::Timing {
-    v1::Timing { rho_ppm: timing.rho_ppm, flight_ms: timing.flight_ms, send_ms: timing.send_ms }
 }

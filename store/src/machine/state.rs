@@ -3,13 +3,12 @@
 
 use super::due::Reminders;
 use super::leases::{Conflict, LeaseTable};
-use super::network::{GrantedBefore, PoolTable, Unsettled};
+use super::network::{Allowances, GrantedBefore, PoolTable, Unsettled};
 use super::ranges::RangeTable;
 use super::reconfigure::Reconfigure;
 use super::records::Records;
 use super::row_key::RowKey;
 use super::sessions::{Members, SessionTable};
-use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::network::Network;
 use leasehold_proto::registration::Registration;
 use leasehold_proto::session::UpdateRefusal;
@@ -48,8 +47,7 @@ pub struct Machine {
     pub(super) grants_held_until: ClusterTime,
     /// Rows of an old cluster were taken, and nothing is founded yet.
     pub(super) restoring: bool,
-    /// The largest value that each allowance (`flight`, `send`, rho) ever had.
-    pub(super) timing_max: Option<Timing>,
+    pub(super) allowances: Allowances,
     /// The secret from which clients' reconfigure keys are derived, and the number of orders to ask clients.
     pub(super) reconfigure: Reconfigure,
     /// Addresses that were granted by pools, or parts of pools, that no longer exist.
@@ -109,12 +107,6 @@ pub struct Counters {
 }
 
 impl Machine {
-    /// The allowances (`flight`, `send`, rho) by which sessions are judged. Each is the largest ever configured,
-    /// because a silent session may still use an earlier configuration. `PoolState::mclt_max` is the same for MCLT.
-    pub(super) fn timing(&self) -> Timing {
-        self.timing_max.unwrap_or_default()
-    }
-
     /// Has a row written. Tables see to this themselves when a record changes.
     pub(super) fn touch(&mut self, key: RowKey) {
         self.changed.insert(key);

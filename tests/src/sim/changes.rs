@@ -69,6 +69,10 @@ pub(super) fn change(
         }
         _ => {
             spans(&mut network.pools[pool], rng);
+            // The simulated network keeps to the smaller value.
+            if let Some(timing) = &mut network.timing {
+                timing.flight_ms = if timing.flight_ms == 5000 { 7000 } else { 5000 };
+            }
             "spans are changed"
         }
     }

@@ -6,6 +6,7 @@
 //! autonomy a session may go. `spreading` makes the parts concrete that are left to the store. `consequences` tells
 //! operators what a change would mean for clients. `versions` keeps what operators applied.
 
+mod allowances;
 mod consequences;
 mod granted_before;
 mod heirs;
@@ -17,6 +18,7 @@ mod spans;
 mod spreading;
 mod versions;
 
+pub(super) use allowances::Allowances;
 pub(super) use granted_before::GrantedBefore;
 pub(super) use pool::{PoolState, PoolTable};
 pub(super) use settling::Unsettled;

@@ -54,7 +54,9 @@ impl Machine {
     pub(super) fn take_network(&mut self, numbered: Network, out: &mut Applied) -> u64 {
         let version = numbered.version;
         let moments_move = self.moments_move(&numbered);
-        self.timing_max = Some(self.timing_max.map_or(numbered.timing, |max| max.at_least(numbered.timing)));
+        if self.network.as_ref().is_none_or(|old| old.timing != numbered.timing) {
+            self.allowances.change(numbered.timing);
+        }
         self.update_members(&numbered);
         self.update_pools(&numbered);
         // The members decide which sessions could have extended a lease.

@@ -111,7 +111,7 @@ impl Machine {
     /// Whether every session has read of the last change of a pool's spans.
     pub(super) fn all_have_read_spans(&self, id: PoolId) -> bool {
         let Some(unread) = self.pools.get(&id).and_then(|state| state.unread) else { return false };
-        self.sessions.values().all(|s| s.closed || s.acked_index >= unread.since)
+        self.sessions.all_have_read(unread.since)
     }
 
     /// A format begins in which it is known what each session has read. Before, the largest values ever counted for

@@ -7,6 +7,7 @@
 //! may have promised until now is over. Its late updates are taken until then.
 
 use crate::machine::Machine;
+use crate::machine::command::FORMAT_WAITS_END;
 use crate::machine::outcome::{Applied, DeclareRefusal, Outcome};
 use crate::machine::row_key::RowKey;
 use leasehold_proto::session::HostProof;
@@ -36,9 +37,11 @@ impl Machine {
             })
             .map(|(epoch, _)| *epoch)
             .collect();
+        let known = (self.format >= FORMAT_WAITS_END).then(|| self.leases.acked_until_max());
         for epoch in gone {
             if let Some(session) = self.sessions.change(epoch) {
                 session.proven_gone = Some(time);
+                session.knows_until = session.knows_until.or(known);
             }
             self.deadline_moved(epoch);
         }
@@ -101,7 +104,7 @@ impl Machine {
         let known = self.leases.acked_until_max();
         for epoch in &all {
             if let Some(session) = self.sessions.change(*epoch) {
-                session.removed = Some(session.removed.unwrap_or(known));
+                session.knows_until = Some(session.knows_until.unwrap_or(known));
             }
             self.deadline_moved(*epoch);
         }
@@ -121,7 +124,7 @@ impl Machine {
         for epoch in &declared {
             if let Some(session) = self.sessions.change(*epoch) {
                 session.declared_down = None;
-                session.removed = None;
+                session.knows_until = None;
             }
             let past = self.sessions.get(epoch).is_some_and(|s| self.time >= self.deadline_of(s));
             if let Some(session) = self.sessions.change(*epoch) {

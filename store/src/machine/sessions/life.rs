@@ -70,7 +70,7 @@ impl Machine {
         }
         let spans = pool.spans_for(session.acked_index);
         let deadline = deadline(session, spans.autonomy);
-        let acked_until = session.removed.map_or(acked_until, |known| known.min(acked_until));
+        let acked_until = session.knows_until.map_or(acked_until, |known| known.min(acked_until));
         dead_at(session.extended_at, deadline, acked_until, spans.mclt, &self.timing())
     }
 
@@ -154,7 +154,7 @@ impl Machine {
 }
 
 fn is_not_shown(session: &Session) -> bool {
-    session.superseded_by.is_some() || session.removed.is_some()
+    session.superseded_by.is_some() || session.knows_until.is_some()
 }
 
 /// R4: when a session's autonomy ends in pools with this autonomy.

@@ -34,8 +34,9 @@ pub(in crate::machine) struct Session {
     pub(in crate::machine) proven_gone: Option<ClusterTime>,
     /// When an operator said that the frontend is down (R4).
     pub(in crate::machine) declared_down: Option<ClusterTime>,
-    /// Set if an operator removed the frontend: the furthest time that the session can know to be acknowledged.
-    pub(in crate::machine) removed: Option<ClusterTime>,
+    /// The furthest time that the session can know to be acknowledged. Set once it learns nothing more: its process is
+    /// proven gone, or an operator removed the frontend.
+    pub(in crate::machine) knows_until: Option<ClusterTime>,
     pub(in crate::machine) closed: bool,
     pub(in crate::machine) ended: bool,
     pub(in crate::machine) opened_at: ClusterTime,
@@ -53,7 +54,7 @@ impl Session {
             host,
             proven_gone: None,
             declared_down: None,
-            removed: None,
+            knows_until: None,
             closed: false,
             ended: false,
             opened_at: now,
@@ -88,7 +89,7 @@ impl Session {
             host: self.host.as_ref().map(Into::into),
             proven_gone_ms: self.proven_gone.map(ClusterTime::as_millis),
             declared_down_ms: self.declared_down.map(ClusterTime::as_millis),
-            removed_ms: self.removed.map(ClusterTime::as_millis),
+            removed_ms: self.knows_until.map(ClusterTime::as_millis),
         }
     }
 
@@ -103,7 +104,7 @@ impl Session {
             host: row.host.as_ref().map(HostProof::try_from).transpose().map_err(|e| e.to_string())?,
             proven_gone: row.proven_gone_ms.map(ClusterTime::from_millis),
             declared_down: row.declared_down_ms.map(ClusterTime::from_millis),
-            removed: row.removed_ms.map(ClusterTime::from_millis),
+            knows_until: row.removed_ms.map(ClusterTime::from_millis),
             closed: row.closed,
             ended: row.ended,
             opened_at: ClusterTime::from_millis(row.opened_at_ms),
@@ -150,6 +151,11 @@ impl SessionTable {
     /// The newest session of a frontend.
     pub(in crate::machine) fn current(&self, frontend: &FrontendId) -> Option<Epoch> {
         self.current.get(frontend).copied()
+    }
+
+    /// Whether every session has acknowledged a log index, or has stopped cleanly.
+    pub(in crate::machine) fn all_have_read(&self, index: LogIndex) -> bool {
+        self.records.values().all(|session| session.closed || session.acked_index >= index)
     }
 
     /// Adds a session as its row has it.

@@ -67,30 +67,6 @@ fn r5_either_partner_extends_for_the_same_client_and_nobody_for_another() {
 }
 
 #[test]
-fn r4_others_are_judged_by_the_largest_allowances_ever_configured() {
-    let expiry_secs = |lowered: bool| {
-        let mut lab = Lab::new();
-        let mut generous = network();
-        generous.timing =
-            Some(leasehold_proto::v1::Timing { rho_ppm: 1000, flight_ms: 60_000, send_ms: 1000 });
-        lab.configure(&generous);
-        let (a, _) = (lab.open("a"), lab.open("b"));
-        lab.grant(a, 1);
-        lab.promise(a, address(0x10), 1).unwrap();
-        if lowered {
-            // A frontend that is cut off goes on with the old allowances.
-            lab.configure(&network());
-        }
-        let made = lab.now();
-        while lab.state(address(0x10)) == LeaseState::Active {
-            lab.pass(1);
-        }
-        lab.now().saturating_since(made).as_secs()
-    };
-    assert_eq!(expiry_secs(true), expiry_secs(false));
-}
-
-#[test]
 fn r2_an_expired_lease_is_free_only_when_both_partners_have_read_so() {
     let (mut lab, a, b) = partners();
     lab.promise(a, address(0x10), 1).unwrap();

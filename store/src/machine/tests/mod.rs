@@ -1,6 +1,7 @@
 //! The rules of docs/design.md at the machine's boundary: commands in, outcomes, events and rows out.
 
 mod adoption;
+mod allowances;
 mod belonging;
 mod configuration;
 mod conflicts;

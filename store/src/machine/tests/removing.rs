@@ -3,6 +3,7 @@
 use super::lab::{Lab, VALID_SECS, address, frontend, network};
 use crate::machine::{Command, DeclareRefusal, Outcome};
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::session::HostProof;
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::v1::PoolChange;
 use leasehold_proto::words::Epoch;
@@ -109,4 +110,22 @@ fn a_change_of_the_network_can_be_judged_before_it_is_made() {
     divided.pools.push(second);
     divided.relationships[0].pools.push("second".into());
     assert_eq!(judge(&lab, divided), []);
+}
+
+#[test]
+fn r6_a_session_that_is_proven_gone_is_forgotten_though_renewals_go_on() {
+    let mut lab = Lab::new();
+    let host = HostProof { boot_id: [1; 16], lock_id: [2; 16], holding: 1 };
+    let crashed = lab.open_on("a", Some(host));
+    lab.grant(crashed, 1);
+    lab.promise(crashed, address(0x10), 1).unwrap();
+    let known = lab.lease(address(0x10)).acked_until;
+    let again = lab.open_on("a", Some(HostProof { holding: 2, ..host }));
+    for _ in 0..2 * VALID_SECS / 30 {
+        assert!(lab.now() > known || lab.machine.session(crashed).is_some(), "its promise may be in force");
+        lab.pass(30);
+        lab.promise(again, address(0x10), 1).unwrap();
+        lab.acknowledge(again);
+    }
+    assert!(lab.machine.session(crashed).is_none());
 }
