@@ -11,6 +11,7 @@ BENCH_ARGS ?=
 SOAK_SECS ?= 600
 SOAK_SEEDS ?=
 NEMESIS_SECS ?= 600
+NEMESIS_ROUNDS ?=
 NEMESIS_SEED ?=
 FUZZ_SECS ?= 3600
 UNIT := nextest run --locked --workspace --lib --test contract --test service
@@ -29,7 +30,7 @@ help:
 	@echo "make whole   tests of the whole: processes, real clients, failures, upgrades, the simulation"
 	@echo "make sabotage  each mechanism of the rules switched off: the simulation must find what goes wrong"
 	@echo "make soak    the simulation for SOAK_SECS seconds (600) or SOAK_SEEDS seeds: seeds a second, coverage"
-	@echo "make nemesis  real processes under faults from a seed, NEMESIS_SECS seconds (600), from NEMESIS_SEED; needs root"
+	@echo "make nemesis  real processes under faults, for NEMESIS_SECS seconds (600) or NEMESIS_ROUNDS, from NEMESIS_SEED; needs root"
 	@echo "make fuzz    codec, engine and configuration under libFuzzer, FUZZ_SECS seconds (3600) each"
 	@echo "make build   the leasehold command, in $(LEASEHOLD)"
 	@echo "make bench   packet path, state machine, a whole cluster under load, Replies with the store away"
@@ -97,7 +98,7 @@ soak:
 		cargo test --release --locked --workspace --test soak -- --nocapture
 
 nemesis: build
-	LEASEHOLD_NEMESIS_SECS=$(NEMESIS_SECS) LEASEHOLD_NEMESIS_SEED=$(NEMESIS_SEED) \
+	LEASEHOLD_NEMESIS_SECS=$(NEMESIS_SECS) LEASEHOLD_NEMESIS_ROUNDS=$(NEMESIS_ROUNDS) LEASEHOLD_NEMESIS_SEED=$(NEMESIS_SEED) \
 		cargo test --release --locked --workspace --test nemesis -- --nocapture
 
 fuzz:

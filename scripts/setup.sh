@@ -26,6 +26,7 @@ need g++ "command -v g++"
 need make "command -v make"
 need libclang-dev libclang
 if [ "${1:-}" = test ]; then
+    need e2fsprogs "command -v mkfs.ext4 || test -x /sbin/mkfs.ext4"
     need iproute2 "command -v ip"
     need nftables "command -v nft || test -x /usr/sbin/nft"
 fi

@@ -62,6 +62,21 @@ pub fn binary() -> PathBuf {
     binary
 }
 
+/// Compiles C source to a library, unless that is there. Returns the setting by which `env` loads it into a program.
+///
+/// # Errors
+/// When it cannot be compiled.
+pub fn preloaded(library: &std::path::Path, source: &str) -> anyhow::Result<String> {
+    if !library.exists() {
+        let file = library.with_extension("c");
+        std::fs::write(&file, source)?;
+        let mut cc = std::process::Command::new("cc");
+        let status = cc.args(["-shared", "-fPIC", "-o"]).args([library, &file]).status()?;
+        anyhow::ensure!(status.success(), "cannot compile {}", file.display());
+    }
+    Ok(format!("LD_PRELOAD={}", library.display()))
+}
+
 /// A process that is ended with the test.
 #[derive(Debug)]
 pub struct Ending(pub Child);

@@ -4,6 +4,7 @@
 //! service, with mutual TLS between all nodes. Scenarios use a [`Deployment`] as [`ServerUnderTest`]. Every wait is
 //! bounded.
 
+mod admin;
 mod layout;
 
 use std::collections::BTreeMap;
@@ -20,12 +21,11 @@ use serde_json::Value;
 use crate::cluster::binary;
 use crate::netns::scenario::{Facts, ServerUnderTest};
 use crate::netns::{Lab, Node, Prefix, Proc, Side, wait_until};
-use layout::{Layout, SIDES, STORES, folder_of, name_of};
+pub(crate) use layout::name_of;
+use layout::{Layout, SIDES, STORES, folder_of};
 
 /// How long processes may take to start and to elect a leader.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// How long one `leasehold admin` may take, as the `timeout` command reads it.
-const ADMIN_TIMEOUT: &str = "20";
 
 /// A lifetime in a [`Setup`] that means "without end".
 pub const ENDLESS: u64 = u64::MAX;
@@ -41,6 +41,8 @@ pub struct Setup {
     pub autonomy: Option<&'static str>,
     /// Whether clients that accept Reconfigure are given a key for it.
     pub reconfigure: bool,
+    /// A network file in place of the one that follows from the fields above.
+    pub network: Option<String>,
     /// Words that are put before the program of some processes: wrappers that then become the program.
     pub wrapped: Vec<(Node, Vec<OsString>)>,
 }
@@ -48,7 +50,14 @@ pub struct Setup {
 impl Default for Setup {
     /// T1 is 20 s and T2 32 s, so that a Renew sent again after some 10 s comes before T2.
     fn default() -> Self {
-        Self { preferred_secs: 40, valid_secs: 120, autonomy: None, reconfigure: false, wrapped: Vec::new() }
+        Self {
+            preferred_secs: 40,
+            valid_secs: 120,
+            autonomy: None,
+            reconfigure: false,
+            network: None,
+            wrapped: Vec::new(),
+        }
     }
 }
 
@@ -181,99 +190,6 @@ impl<'lab> Deployment<'lab> {
         self.running.get_mut(&node).with_context(|| format!("{node} does not run"))
     }
 
-    /// Waits until the store reports that these frontends are live and own ranges.
-    ///
-    /// # Errors
-    /// When they do not within 30 s; the message holds what the store knows.
-    pub fn wait_serving(&self, sides: &[Side]) -> Result<()> {
-        let mut last = String::new();
-        let served = wait_until("the frontends to serve", PATIENCE, || {
-            // The store may have no leader for a moment.
-            let known = match self.admin(&["frontends"]) {
-                Ok(known) => known,
-                Err(error) => {
-                    last = format!("{error:#}");
-                    return Ok(None);
-                }
-            };
-            let list = known.as_array().map(Vec::as_slice).unwrap_or_default();
-            let serves = |side: &Side| {
-                let name = name_of(Node::Frontend(*side)).ok();
-                list.iter().any(|f| {
-                    f["name"].as_str() == name.as_deref()
-                        && f["live"] == true
-                        && f["current"] == true
-                        && f["ranges_granted"].as_u64() > Some(0)
-                })
-            };
-            last = known.to_string();
-            Ok(sides.iter().all(serves).then_some(()))
-        });
-        served.with_context(|| last.clone())
-    }
-
-    /// Waits for the store's leader and returns its node.
-    ///
-    /// # Errors
-    /// When none does within 30 s.
-    pub fn leader(&self) -> Result<Node> {
-        wait_until("a leader of the store", PATIENCE, || {
-            let Ok(status) = self.admin(&["status"]) else { return Ok(None) };
-            let name = status["leader"].as_str().unwrap_or_default();
-            Ok(STORES.map(Node::Store).find(|node| name_of(*node).is_ok_and(|own| own == name)))
-        })
-    }
-
-    /// The JSON output of `leasehold admin WORDS --output json`, from any store node that answers.
-    ///
-    /// # Errors
-    /// When the command fails, does not end within 20 s, or prints no JSON.
-    pub fn admin(&self, words: &[&str]) -> Result<Value> {
-        self.admin_by("admin", words)
-    }
-
-    /// As [`Deployment::admin`], but asks this store node. It may name the leader, which is then asked.
-    ///
-    /// # Errors
-    /// As [`Deployment::admin`].
-    pub fn admin_at(&self, node: Node, words: &[&str]) -> Result<Value> {
-        self.admin_by(&format!("admin-{}", name_of(node)?), words)
-    }
-
-    fn admin_by(&self, profile: &str, words: &[&str]) -> Result<Value> {
-        let mut command = self.lab.command(Node::Core, "timeout");
-        command.arg(ADMIN_TIMEOUT).arg(binary()).args(["admin", "--output", "json", "-c"]);
-        command.arg(self.folder.join(format!("{profile}.toml"))).args(words);
-        let output = command.output().context("cannot run leasehold admin")?;
-        let complaint = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "admin {words:?} failed ({}): {}", output.status, complaint.trim());
-        serde_json::from_slice(&output.stdout).with_context(|| format!("admin {words:?} printed no JSON"))
-    }
-
-    /// The active leases on record: the client's DUID by address or `prefix/length`.
-    ///
-    /// # Errors
-    /// As [`Deployment::admin`].
-    pub fn active(&self) -> Result<BTreeMap<String, String>> {
-        active_of(&self.admin(&ACTIVE)?)
-    }
-
-    /// As [`Deployment::active`], but asks this store node first.
-    ///
-    /// # Errors
-    /// As [`Deployment::admin`].
-    pub fn active_at(&self, node: Node) -> Result<BTreeMap<String, String>> {
-        active_of(&self.admin_at(node, &ACTIVE)?)
-    }
-
-    /// The state of every lease on record, by address or `prefix/length`, in the store's words.
-    ///
-    /// # Errors
-    /// As [`Deployment::admin`].
-    pub fn states(&self) -> Result<BTreeMap<String, String>> {
-        column(&self.admin(&["leases"])?, "state")
-    }
-
     /// Starts `leasehold load WORDS` in the relay's namespace. It acts as a relay with clients behind it, and sends to
     /// both frontends.
     ///
@@ -288,21 +204,6 @@ impl<'lab> Deployment<'lab> {
         command.extend(["--output", "json"].iter().chain(words).map(OsString::from));
         self.lab.spawn(Node::Relay, &command)
     }
-}
-
-const ACTIVE: [&str; 3] = ["leases", "--state", "active"];
-
-fn active_of(listed: &Value) -> Result<BTreeMap<String, String>> {
-    column(listed, "duid")
-}
-
-/// One field of every listed lease, by lease.
-fn column(listed: &Value, field: &str) -> Result<BTreeMap<String, String>> {
-    let leases = listed.as_array().context("a list of leases is expected")?;
-    let text = |lease: &Value, key: &str| {
-        lease[key].as_str().map(str::to_owned).with_context(|| format!("no `{key}` in {lease}"))
-    };
-    leases.iter().map(|lease| Ok((text(lease, "lease")?, text(lease, field)?))).collect()
 }
 
 /// Waits up to `patience` until a `leasehold load` ends by itself, and returns its report.

@@ -6,6 +6,7 @@
 //! - [`netns`] and [`debian`]: real clients and relays in network namespaces, their programs unpacked privately.
 //! - [`interop`]: Leasehold's own processes in these namespaces.
 //! - [`failures`]: failures of these processes, judged by the traffic.
+//! - [`disks`]: disks that hang or are full.
 //! - [`clients`]: every client program through every case that it supports, judged in the same way.
 //! - [`table`]: the results of both.
 //! - [`released`]: the programs of earlier releases, and what they printed.
@@ -23,6 +24,8 @@ pub mod cluster;
 pub mod debian;
 #[cfg(feature = "processes")]
 pub mod differential;
+#[cfg(feature = "processes")]
+pub mod disks;
 #[cfg(feature = "processes")]
 pub mod failures;
 #[cfg(feature = "processes")]

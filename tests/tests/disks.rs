@@ -8,12 +8,14 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use leasehold::load::Run;
 use leasehold::local::{LocalCluster, Options};
-use leasehold_tests::cluster::{binary, configure, expect_all_committed, lay_out, newcomers, pause};
+use leasehold_tests::cluster::{
+    binary, configure, expect_all_committed, lay_out, newcomers, pause, preloaded,
+};
+use leasehold_tests::disks::Disks;
 
 const STORES: [&str; 3] = ["store-1", "store-2", "store-3"];
 
@@ -34,72 +36,6 @@ fn write_script(path: &Path, before: &str) {
     fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
 }
 
-/// A separate file system for each store node's data folder, in a mount namespace that `keeper` keeps alive.
-struct Disks {
-    keeper: Child,
-    frozen: Option<PathBuf>,
-}
-
-impl Disks {
-    /// `None` if file systems cannot be mounted here.
-    fn mount(cluster: &LocalCluster) -> Option<Self> {
-        let mut script = String::from("set -e\n");
-        for name in STORES {
-            let data = cluster.layout().data_folder(name);
-            fs::create_dir(&data).unwrap();
-            let (image, data) = (data.with_extension("image"), data.display());
-            let image = image.display();
-            script += &format!(
-                "truncate -s 1G '{image}'; mkfs.ext4 -q -F '{image}'; mount -o loop '{image}' '{data}'\n"
-            );
-        }
-        let ready = cluster.layout().folder().join("mounted");
-        script += &format!("touch '{}'; exec sleep 300", ready.display());
-        let mut command = Command::new("unshare");
-        let keeper =
-            command.args(["--mount", "--", "sh", "-c", &script]).stdin(Stdio::null()).spawn().ok()?;
-        let mut disks = Self { keeper, frozen: None };
-        let began = Instant::now();
-        while !ready.exists() {
-            if disks.keeper.try_wait().unwrap().is_some() || began.elapsed() > Duration::from_secs(60) {
-                return None;
-            }
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        Some(disks)
-    }
-
-    fn enter(&self) -> String {
-        format!("nsenter --target {} --mount --", self.keeper.id())
-    }
-
-    fn freeze(&mut self, path: PathBuf) {
-        self.fsfreeze("-f", &path);
-        self.frozen = Some(path);
-    }
-
-    fn thaw(&mut self) {
-        if let Some(path) = self.frozen.take() {
-            self.fsfreeze("-u", &path);
-        }
-    }
-
-    fn fsfreeze(&self, what: &str, path: &Path) {
-        let words = format!("{} fsfreeze {what} '{}'", self.enter(), path.display());
-        let status = Command::new("sh").args(["-c", &words]).status().unwrap();
-        assert!(status.success(), "{words}: {status}");
-    }
-}
-
-impl Drop for Disks {
-    fn drop(&mut self) {
-        // A frozen file system cannot be unmounted, and processes that write to it cannot be killed.
-        self.thaw();
-        let _ = self.keeper.kill();
-        let _ = self.keeper.wait();
-    }
-}
-
 fn log_of(cluster: &LocalCluster, name: &str) -> String {
     fs::read_to_string(cluster.layout().log_file(name)).unwrap()
 }
@@ -109,17 +45,17 @@ fn fo_913_a_leader_whose_disk_hangs_is_replaced_and_comes_back_as_a_follower() {
     let folder = tempfile::Builder::new().prefix("leasehold-test-").tempdir().unwrap();
     let (mut cluster, script) = lay_out_wrapped(folder.path(), &["fe-a", "fe-b"]);
     // Declared after the cluster, so it is dropped first: a process that writes to a frozen disk cannot be killed.
-    let Some(mut disks) = Disks::mount(&cluster) else {
-        println!("skipped: no file system can be mounted here (it needs root and loop devices)");
-        return;
+    let disks = match Disks::mount(&STORES.map(|name| cluster.layout().data_folder(name))) {
+        Ok(disks) => disks,
+        Err(why) => return println!("skipped: {why}"),
     };
-    write_script(&script, &disks.enter());
+    write_script(&script, &disks.enter().join(" ".as_ref()).to_string_lossy());
     cluster.start_all().unwrap();
     configure(&mut cluster);
     let run = Run::start(newcomers(&cluster, 20, Duration::from_secs(20))).unwrap();
     pause(&run, 2000);
     let hung = cluster.leader().unwrap();
-    disks.freeze(cluster.layout().data_folder(&hung));
+    disks.freeze(&cluster.layout().data_folder(&hung)).unwrap();
     let began = Instant::now();
     let replaced = cluster.wait_until("another leader", Duration::from_secs(20), |cluster| {
         let leader = cluster.leader().map_err(|error| error.to_string())?;
@@ -128,7 +64,7 @@ fn fo_913_a_leader_whose_disk_hangs_is_replaced_and_comes_back_as_a_follower() {
     let after = began.elapsed();
     let served = cluster.wait_serving(&["fe-a", "fe-b"]);
     pause(&run, 14_000);
-    disks.thaw();
+    disks.thaw(&cluster.layout().data_folder(&hung)).unwrap();
     println!("{hung} hung, {replaced:?} led after {} ms", after.as_millis());
     let leader = replaced.unwrap();
     served.unwrap();
@@ -169,11 +105,7 @@ int fdatasync(int fd) {
 fn fo_913_a_store_on_slow_disks_elects_serves_and_says_what_is_wrong() {
     let folder = tempfile::Builder::new().prefix("leasehold-test-").tempdir().unwrap();
     let (mut cluster, script) = lay_out_wrapped(folder.path(), &["fe-a", "fe-b"]);
-    let (source, library) = (folder.path().join("slow.c"), folder.path().join("slow.so"));
-    fs::write(&source, SLOW).unwrap();
-    let compiled = Command::new("cc").args(["-shared", "-fPIC", "-o"]).arg(&library).arg(&source).status();
-    assert!(compiled.unwrap().success());
-    write_script(&script, &format!("env LD_PRELOAD='{}'", library.display()));
+    write_script(&script, &format!("env '{}'", preloaded(&folder.path().join("slow.so"), SLOW).unwrap()));
     cluster.start_all().unwrap();
     configure(&mut cluster);
     let leader = cluster.leader().unwrap();

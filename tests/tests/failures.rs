@@ -4,8 +4,8 @@
 //! that apply to every failure. The longest waits allowed are about five times the goal, for slow machines. The tests
 //! need root, and say `skipped` where namespaces are not available.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
-use std::ffi::OsString;
 use std::fs;
 use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
@@ -14,11 +14,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use leasehold_proto::words::Prefix;
 use leasehold_tests::debian;
+use leasehold_tests::disks::Disks;
 use leasehold_tests::failures::course::{Failure, judge};
 use leasehold_tests::failures::site::{Site, now, setup};
 use leasehold_tests::interop::{Deployment, Setup};
-use leasehold_tests::netns::{Lab, Node, Proc, Side, wait_until};
-use nix::fcntl::{FallocateFlags, fallocate};
+use leasehold_tests::netns::{Lab, Node, Side, wait_until};
 use nix::sys::signal::Signal;
 
 /// The frontend that serves: the primary in hot standby.
@@ -276,7 +276,7 @@ fn fo_212_kill_9_of_the_store_leader() {
         site.cluster.kill_node(leader)?;
         site.go_on(LASTING);
         site.cluster.run(leader)?;
-        caught_up(site, leader)?;
+        site.cluster.wait_caught_up(leader)?;
         nothing()
     });
 }
@@ -299,7 +299,7 @@ fn fo_905_a_deposed_store_leader_answers_nothing_stale_when_it_wakes() {
             }
             Err(_) => "it refuses to answer",
         };
-        caught_up(site, leader)?;
+        site.cluster.wait_caught_up(leader)?;
         Ok(format!("{meanwhile}; on waking {said}"))
     });
 }
@@ -309,18 +309,6 @@ fn nothing_missing(committed: &BTreeMap<Prefix, String>, told: &BTreeMap<Prefix,
         Some((lease, duid)) => bail!("{lease} of {duid} is committed and was not told"),
         None => Ok(()),
     }
-}
-
-/// Waits until a store node has applied what the leader had applied when this was called, and leads or follows.
-fn caught_up(site: &Site<'_>, node: Node) -> Result<()> {
-    let applied = |status: &serde_json::Value| status["applied_index"].as_u64();
-    let leaders = wait_until("the leader's status", PATIENCE, || Ok(site.cluster.admin(&["status"]).ok()))?;
-    let goal = applied(&leaders).with_context(|| format!("no index in {leaders}"))?;
-    wait_until(&format!("{node} to catch up"), PATIENCE, || {
-        // A node that cannot be reached has not caught up yet.
-        let own = site.cluster.admin_at(node, &["--stale", "status"]).ok();
-        Ok(own.filter(|status| applied(status) >= Some(goal)).map(drop))
-    })
 }
 
 #[test]
@@ -337,7 +325,7 @@ fn fo_911_the_store_loses_its_quorum_and_gets_it_back() {
             site.cluster.run(node)?;
         }
         for node in gone {
-            caught_up(site, node)?;
+            site.cluster.wait_caught_up(node)?;
         }
         Ok(meanwhile)
     });
@@ -390,99 +378,30 @@ fn fo_912_five_percent_of_all_packets_are_lost() {
     );
 }
 
-/// Mounts a small file system on a store node's data folder, in a mount namespace of its own. Returns the process that
-/// keeps the namespace, and the words that run a program in it.
-fn small_disk(lab: &Lab, node: Node, size: &str) -> Result<(Proc, Vec<OsString>)> {
-    let folder = Deployment::data_folder(lab, node)?;
-    fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
-    let script =
-        format!("mount -t tmpfs -o size={size} lab {} && echo mounted && exec sleep 600", folder.display());
-    let mut keeper = lab.spawn(node, &["sh", "-c", &script])?;
-    keeper.wait_output("mounted", PATIENCE)?;
-    let words = ["nsenter", "--target", &keeper.pid().to_string(), "--mount"].map(OsString::from);
-    Ok((keeper, words.to_vec()))
-}
-
 #[test]
 fn fo_913_the_disk_of_one_store_node_is_full() {
-    let victim = Node::Store(3);
-    // Kept alive, so that the disk outlives the node's process.
-    let mut keeper = None;
-    let failure =
-        failure("fo_913_the_disk_of_one_store_node_is_full", "store node, disk full, and free again", 2, 6);
-    let pid = std::cell::Cell::new(0);
+    let (test, victim) = ("fo_913_the_disk_of_one_store_node_is_full", Node::Store(3));
+    if !Path::new("/dev/loop-control").exists() {
+        return println!("skipped: {test} needs loop devices");
+    }
+    let disks = OnceCell::new();
     let small = |lab: &Lab| {
-        // RocksDB reserves space for its log files. There must be room for those from before and after a restart.
-        let (process, words) = small_disk(lab, victim, "192m")?;
-        pid.set(process.pid());
-        keeper = Some(process);
-        Ok(Setup { wrapped: vec![(victim, words)], ..setup() })
+        let mounted = Disks::mount(&[Deployment::data_folder(lab, victim)?])?;
+        Ok(Setup { wrapped: vec![(victim, disks.get_or_init(|| mounted).enter())], ..setup() })
     };
     let happen = |site: &mut Site<'_>| {
-        // The folder as this process sees it, through the keeper's mount namespace.
-        let folder = Deployment::data_folder(site.lab, victim)?;
-        let root = PathBuf::from(format!("/proc/{}/root", pid.get()));
-        let folder = root.join(folder.strip_prefix("/")?);
-        let filler = folder.join("filler");
-        fill(&filler)?;
-        // The space that the node's files have reserved would last too long.
-        take_reserves(&folder)?;
-        fill(&filler)?;
+        let (disks, folder) = (disks.get().context("no disk")?, Deployment::data_folder(site.lab, victim)?);
+        disks.fill(&folder)?;
+        let output = wait_until("the node to end", PATIENCE, || site.cluster.ended(victim))?;
+        ensure!(output.contains("disk full"), "it ended with:\n{output}");
         site.go_on(LASTING);
-        // The node may have freed its reserve for its last messages, so the disk is filled again.
-        fill(&filler)?;
-        site.go_on(secs(2));
-        let ended = site.cluster.ended(victim)?;
-        fs::remove_file(&filler).context("cannot free the disk")?;
-        let said = match ended {
-            None => "it stayed",
-            Some(_) => {
-                site.cluster.run(victim)?;
-                "it ended itself and was started again"
-            }
-        };
-        caught_up(site, victim)?;
-        Ok(said.to_owned())
+        disks.free(&folder)?;
+        site.cluster.run(victim)?;
+        site.cluster.wait_caught_up(victim)?;
+        Ok("it ended itself and was started again".to_owned())
     };
+    let failure = failure(test, "store node, disk full, and free again", 2, 6);
     judge(&failure, small, happen).unwrap_or_else(|error| panic!("{error:?}"));
-    drop(keeper);
-}
-
-/// Frees the space that the files of a data folder have reserved behind their ends.
-fn take_reserves(folder: &Path) -> Result<()> {
-    const MARGIN: i64 = 256 * 1024;
-    for entry in fs::read_dir(folder)?.filter_map(Result::ok) {
-        if entry.path().is_dir() {
-            take_reserves(&entry.path())?;
-            continue;
-        }
-        // Files may be deleted meanwhile.
-        let Ok(file) = fs::File::options().write(true).open(entry.path()) else { continue };
-        // Leaves a margin, since the node may write to the file at this moment.
-        let behind = i64::try_from(file.metadata()?.len())? + MARGIN;
-        let how = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
-        fallocate(&file, how, behind, 1 << 40).context("cannot give back what is set aside")?;
-    }
-    Ok(())
-}
-
-/// Writes to a file until the disk is full.
-fn fill(path: &Path) -> Result<()> {
-    use std::io::Write as _;
-    let mut file =
-        fs::File::options().create(true).append(true).open(path).context("cannot fill the disk")?;
-    let mut piece: &[u8] = &[0; 64 * 1024];
-    while !piece.is_empty() {
-        match file.write(piece) {
-            Ok(0) => bail!("nothing was written"),
-            Ok(_) => {}
-            Err(error) if error.kind() == std::io::ErrorKind::StorageFull => {
-                piece = &piece[..piece.len() / 2]
-            }
-            Err(error) => return Err(error).context("cannot fill the disk"),
-        }
-    }
-    Ok(())
 }
 
 #[test]
@@ -502,7 +421,7 @@ fn fo_214_the_last_record_of_a_store_nodes_log_is_torn() {
                 "it refused to vote, and rejoined when told to".to_owned()
             }
         };
-        caught_up(site, victim)?;
+        site.cluster.wait_caught_up(victim)?;
         Ok(format!("{torn} octets torn off; {said}"))
     });
 }
@@ -549,18 +468,14 @@ fn fo_906_the_wall_clock_of_one_store_node_is_a_day_ahead() {
         let mut elections = 0;
         while site.cluster.leader()? != victim {
             ensure!(elections < 12, "{victim} is not elected");
-            let leader = site.cluster.leader()?;
-            site.cluster.kill_node(leader)?;
-            wait_until("another leader", PATIENCE, || Ok((site.cluster.leader()? != leader).then_some(())))?;
-            site.cluster.run(leader)?;
-            caught_up(site, leader)?;
+            site.cluster.move_leader()?;
             elections += 1;
         }
         site.go_on(LASTING);
         site.cluster.kill_node(victim)?;
         site.go_on(LASTING);
         site.cluster.run(victim)?;
-        caught_up(site, victim)?;
+        site.cluster.wait_caught_up(victim)?;
         Ok(format!("{elections} elections until it led"))
     };
     judge(&failure, ahead, happen).unwrap_or_else(|error| panic!("{error:?}"));

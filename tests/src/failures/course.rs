@@ -9,11 +9,10 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use leasehold::load::Outcome;
-use leasehold::load::message::ClientDuid;
 use leasehold_proto::words::Prefix;
 
 use super::judge::{Wait, Wanted};
-use super::site::{PREFERRED_SECS, Site, Work, now};
+use super::site::{PREFERRED_SECS, Site, Work, is_generated, now};
 use super::table::{self, Line};
 use crate::interop::Setup;
 use crate::netns::{Outcome as Told, Reason, in_lab, wait_until};
@@ -150,9 +149,4 @@ fn verdict(
     ensure!(renew <= failure.renew_max, "a client waited {renew:?} for an extension: {line}");
     ensure!(new <= failure.new_max, "a client waited {new:?} for a first lease: {line}");
     Ok(())
-}
-
-/// Whether a DUID belongs to a generated client.
-fn is_generated(duid: &[u8]) -> bool {
-    [1, 2].into_iter().any(|run| ClientDuid::client_of(run, duid).is_some())
 }

@@ -1,15 +1,15 @@
 //! The judge of the traffic on the clients' link: what each Reply promised, and how long each client waited for it.
 //!
 //! Pure: each datagram brings its time, and datagrams come in the order in which they passed. Only Replies promise. A
-//! promise ends only by its client's Release or Decline, by a lifetime of 0, or by the end of its lifetime. A Reply
-//! counts even if the client may never have got it, so the judge is stricter than any client.
-//! have got it, so the judge is stricter than any client.
+//! promise ends by a lifetime of 0, by the end of its lifetime, by its client's Release or Decline, and when the client
+//! renews another lease in its place (R9). A Reply counts even if the client may never have got it, so the judge is
+//! stricter than any client. Only a client that has given its leases back takes no more Replies.
 
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
-use leasehold::load::oracle::{ClientNumber, Oracle};
+use leasehold::load::oracle::ClientNumber;
 use leasehold_frontend::codec::decode;
 use leasehold_frontend::codec::message::{ClientMessage, MessageKind, TransactionId};
 use leasehold_frontend::codec::reply::{ServerMessage, ServerMessageKind, unwrap_relay_reply};
@@ -17,6 +17,7 @@ use leasehold_frontend::codec::wire::{SERVER_PORT, msg, status};
 use leasehold_proto::time::{Lifetime, LocalTime};
 use leasehold_proto::words::Prefix;
 
+use super::holdings::Holdings;
 use crate::netns::Datagram;
 
 /// At most this many findings are kept as text; further ones are only counted.
@@ -47,7 +48,7 @@ pub struct Wait {
 }
 
 /// A lease that was promised to a client which did not hold it before.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewPromise {
     /// When the Reply passed.
     pub at: Duration,
@@ -55,6 +56,12 @@ pub struct NewPromise {
     pub from: Ipv6Addr,
     /// The address or prefix.
     pub lease: Prefix,
+    /// The DUID of the client.
+    pub duid: Vec<u8>,
+    /// The client holds another lease of the same kind.
+    pub is_second: bool,
+    /// Another client had it before.
+    pub is_reused: bool,
 }
 
 #[derive(Debug)]
@@ -62,20 +69,15 @@ struct Client {
     number: ClientNumber,
     transaction: Option<TransactionId>,
     waiting: BTreeMap<Wanted, Duration>,
-}
-
-#[derive(Clone, Debug)]
-struct Holding {
-    duid: Vec<u8>,
-    until: LocalTime,
+    /// Its last message was a Release or Decline.
+    has_left: bool,
 }
 
 /// The judge.
 #[derive(Debug, Default)]
 pub struct Judge {
     clients: BTreeMap<Vec<u8>, Client>,
-    oracle: Oracle,
-    held: BTreeMap<Prefix, Holding>,
+    holdings: Holdings,
     waits: Vec<Wait>,
     new_promises: Vec<NewPromise>,
     /// When each Reply passed, and who sent it.
@@ -114,18 +116,23 @@ impl Judge {
         if client.transaction.replace(message.transaction_id) == Some(message.transaction_id) {
             self.repeats.push(at);
         }
+        let named = message.ias.iter().flat_map(|ia| ia.leases());
+        let named: Vec<_> =
+            named.filter_map(|lease| Prefix::new(lease.bits, lease.len_bits.into()).ok()).collect();
+        client.has_left = matches!(message.kind, MessageKind::Release | MessageKind::Decline);
         let wanted = match message.kind {
             MessageKind::Solicit | MessageKind::Request => Wanted::New,
-            MessageKind::Renew | MessageKind::Rebind => Wanted::Renewal,
-            MessageKind::Release | MessageKind::Decline => {
-                client.waiting.clear();
-                let number = client.number;
-                for lease in message.ias.iter().flat_map(|ia| ia.leases()) {
-                    if let Ok(lease) = Prefix::new(lease.bits, lease.len_bits.into()) {
-                        self.end(number, duid, lease);
+            MessageKind::Renew | MessageKind::Rebind => {
+                for lease in self.holdings.of(local(at), client.number) {
+                    if !named.contains(&lease) && has_kind_of(&named, lease) {
+                        self.holdings.end(client.number, lease);
                     }
                 }
-                return;
+                Wanted::Renewal
+            }
+            MessageKind::Release | MessageKind::Decline => {
+                client.waiting.clear();
+                return named.into_iter().for_each(|lease| self.holdings.end(client.number, lease));
             }
             MessageKind::Confirm | MessageKind::InformationRequest | MessageKind::AddrRegInform => return,
         };
@@ -145,7 +152,7 @@ impl Judge {
         }
         self.replies.push((at, from));
         let Some(duid) = message.client_id else { return };
-        let number = client(&mut self.clients, duid).number;
+        let Client { number, has_left: false, .. } = *client(&mut self.clients, duid) else { return };
         let mut promised = false;
         for ia in &message.ias {
             for lease in ia.leases() {
@@ -176,18 +183,25 @@ impl Judge {
         valid_secs: u32,
     ) -> bool {
         let (now, valid) = (local(at), Lifetime::from_wire(valid_secs));
-        let holds = self.held.get(&lease).is_some_and(|held| held.duid == duid && held.until > now);
+        let held = self.holdings.of(now, number);
+        let holds = held.contains(&lease);
         if valid == Lifetime::ZERO {
             if holds {
                 self.taken_back += 1;
                 self.example(|| format!("{} was told to stop using {lease}", hex(duid)));
             }
-            self.end(number, duid, lease);
+            self.holdings.end(number, lease);
             return false;
         }
-        if let Some(double) = self.oracle.promised(now, number, lease, valid) {
+        if !holds {
+            let is_reused = self.holdings.last_holder(lease).is_some_and(|last| last != number);
+            let is_second = has_kind_of(&held, lease);
+            self.new_promises.push(NewPromise { at, from, lease, duid: duid.to_vec(), is_second, is_reused });
+        }
+        if let Some(double) = self.holdings.promise(now, number, lease, valid) {
             self.given_twice += 1;
-            let holder = self.held.get(&double.held).map(|held| hex(&held.duid)).unwrap_or_default();
+            let holder = self.clients.iter().find(|(_, client)| client.number == double.holder);
+            let holder = holder.map(|(duid, _)| hex(duid)).unwrap_or_default();
             let left = double.held_until.saturating_since(now).as_secs_f64();
             self.example(|| {
                 format!(
@@ -197,19 +211,7 @@ impl Judge {
                 )
             });
         }
-        if !holds {
-            self.new_promises.push(NewPromise { at, from, lease });
-        }
-        let until = valid.finite_secs().map_or(LocalTime::NEVER, |_| now + valid.span());
-        self.held.insert(lease, Holding { duid: duid.to_vec(), until });
         true
-    }
-
-    fn end(&mut self, number: ClientNumber, duid: &[u8], lease: Prefix) {
-        self.oracle.released(number, lease);
-        if self.held.get(&lease).is_some_and(|held| held.duid == duid) {
-            self.held.remove(&lease);
-        }
     }
 
     fn example(&mut self, words: impl FnOnce() -> String) {
@@ -264,9 +266,10 @@ impl Judge {
     /// The leases held at this time, each with the DUID of its holder in hexadecimal digits.
     #[must_use]
     pub fn held(&self, at: Duration) -> BTreeMap<Prefix, String> {
-        let now = local(at);
-        let in_force = self.held.iter().filter(|(_, held)| held.until > now);
-        in_force.map(|(lease, held)| (*lease, hex(&held.duid))).collect()
+        let held = self.clients.iter().flat_map(|(duid, client)| {
+            self.holdings.of(local(at), client.number).into_iter().map(|lease| (lease, hex(duid)))
+        });
+        held.collect()
     }
 
     /// All waits that were not over at the time `moment` or began later, whether they have ended or not.
@@ -295,7 +298,13 @@ fn client<'a>(clients: &'a mut BTreeMap<Vec<u8>, Client>, duid: &[u8]) -> &'a mu
         number,
         transaction: None,
         waiting: BTreeMap::new(),
+        has_left: false,
     })
+}
+
+/// Whether there is an address among `leases` if `lease` is one, or a prefix if it is a prefix.
+fn has_kind_of(leases: &[Prefix], lease: Prefix) -> bool {
+    leases.iter().any(|other| other.is_address() == lease.is_address())
 }
 
 fn local(at: Duration) -> LocalTime {

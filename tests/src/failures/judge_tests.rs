@@ -49,6 +49,7 @@ fn fo_912_a_second_holder_is_found_and_a_released_lease_has_none() {
     answer(&mut judge, 131, msg::REPLY, b"three", &[("2001:db8::1", 100)]);
     assert_eq!(judge.given_twice(), 2, "a stranger's Release frees nothing");
     ask(&mut judge, 132, msg::RELEASE, b"three", &[("2001:db8::1", 0)]);
+    ask(&mut judge, 133, msg::REQUEST, b"one", &[]);
     answer(&mut judge, 133, msg::REPLY, b"one", &[("2001:db8::1", 100)]);
     assert_eq!((judge.given_twice(), judge.taken_back(), judge.unreadable()), (2, 0, 0));
     assert_eq!(judge.held(Duration::from_secs(200)).into_values().collect::<Vec<_>>(), [hex(b"one")]);
@@ -85,4 +86,17 @@ fn a_wait_counts_from_the_first_transmission_and_ends_with_leases_only() {
     ];
     assert_eq!(found, expected);
     assert_eq!(judge.waits_from(seconds(15)).count(), 1, "what is over before the moment does not count");
+}
+
+#[test]
+fn r9_a_second_lease_is_noted_and_held_until_its_client_renews_the_other() {
+    let mut judge = Judge::default();
+    answer(&mut judge, 1, msg::REPLY, b"one", &[("2001:db8::1", 100)]);
+    answer(&mut judge, 2, msg::REPLY, b"one", &[("2001:db8::2", 100)]);
+    assert_eq!(judge.held(Duration::from_secs(3)).len(), 2);
+    ask(&mut judge, 4, msg::RENEW, b"one", &[("2001:db8::1", 0)]);
+    answer(&mut judge, 5, msg::REPLY, b"two", &[("2001:db8::2", 100)]);
+    let noted: Vec<_> =
+        judge.new_promises_from(Duration::ZERO).map(|new| (new.is_second, new.is_reused)).collect();
+    assert_eq!((noted, judge.given_twice()), (vec![(false, false), (true, false), (false, true)], 0));
 }

@@ -8,6 +8,7 @@
 
 pub mod course;
 pub mod delay;
+mod holdings;
 pub mod judge;
 pub mod nemesis;
 pub mod site;

@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result};
 use leasehold::load::client::Behaviour;
+use leasehold::load::message::ClientDuid;
 use leasehold::load::{Outcome, Plan, Run, Target};
 use leasehold_proto::words::Prefix;
 
@@ -170,6 +171,11 @@ impl<'lab> Site<'lab> {
 /// When the machine's clock is before 1970.
 pub fn now() -> Result<Duration> {
     SystemTime::now().duration_since(UNIX_EPOCH).context("the clock stands before 1970")
+}
+
+/// Whether a DUID belongs to a generated client.
+pub(super) fn is_generated(duid: &[u8]) -> bool {
+    [1, 2].into_iter().any(|run| ClientDuid::client_of(run, duid).is_some())
 }
 
 fn prefixes(leases: BTreeMap<String, String>) -> Result<BTreeMap<Prefix, String>> {

@@ -43,7 +43,7 @@ const POOLS: [(&str, &str, &str); 4] = [
 ///
 /// # Errors
 /// For nodes that run no process.
-pub(super) fn name_of(node: Node) -> Result<String> {
+pub(crate) fn name_of(node: Node) -> Result<String> {
     Ok(match node {
         Node::Frontend(Side::A) => "fe-a".to_owned(),
         Node::Frontend(Side::B) => "fe-b".to_owned(),
@@ -96,7 +96,10 @@ impl<'a> Layout<'a> {
         for side in SIDES {
             let name = name_of(Node::Frontend(side))?;
             let tls = certify(Role::Frontend, &name)?;
-            let own = format!("name = \"{name}\"\ncluster = \"lab\"\nstore = [{list}]");
+            // Labs that run side by side would share the usual lock file.
+            let own = format!(
+                "name = \"{name}\"\ncluster = \"lab\"\nstore = [{list}]\nlock_file = \"{name}.lock\""
+            );
             let interface = "[[interface]]\nname = \"eth0\"\nlink = \"lan\"\nrelays = true";
             self.file(&name, &format!("[frontend]\n{own}\n\n{interface}\n{tls}"))?;
         }
@@ -105,7 +108,7 @@ impl<'a> Layout<'a> {
         for (name, address) in &self.stores {
             self.file(&format!("admin-{name}"), &format!("[admin]\nstore = [\"{address}\"]\n{tls}"))?;
         }
-        self.file("network", &self.network())
+        self.file("network", &self.setup.network.clone().unwrap_or_else(|| self.network()))
     }
 
     fn network(&self) -> String {

@@ -1,0 +1,113 @@
+//! The network under the nemesis, and the edits that an operator makes. No edit takes an address out of its pools, so
+//! none may cost a client its lease.
+
+use rand::Rng;
+
+/// What is drawn for a cluster, and what edits have changed since.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Network {
+    is_balanced: bool,
+    /// The lengths of the prefixes that make up the pools of the link `lan`.
+    address_bits: u8,
+    prefix_bits: u8,
+    name: u32,
+    range_size: u32,
+    autonomy_secs: u32,
+    flight_secs: u32,
+}
+
+/// One edit of the network file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Edit {
+    /// The address pool ends later, and the prefix pool begins earlier.
+    Doubled,
+    Renamed,
+    RangeSize,
+    Buckets,
+    /// Autonomy, MCLT and `[timing]`.
+    Times,
+}
+
+impl Edit {
+    pub(super) const ALL: [Self; 5] =
+        [Self::Doubled, Self::Renamed, Self::RangeSize, Self::Buckets, Self::Times];
+}
+
+impl Network {
+    pub(super) fn draw(rng: &mut impl Rng) -> Self {
+        Self {
+            is_balanced: rng.random(),
+            address_bits: if rng.random() { 96 } else { 113 },
+            prefix_bits: 44,
+            name: 0,
+            range_size: 2,
+            autonomy_secs: 60,
+            flight_secs: 5,
+        }
+    }
+
+    pub(super) fn edit(&mut self, edit: Edit) {
+        match edit {
+            Edit::Doubled => {
+                self.address_bits -= 1;
+                self.prefix_bits -= 1;
+            }
+            Edit::Renamed => self.name += 1,
+            Edit::RangeSize => self.range_size = if self.range_size == 2 { 4 } else { 2 },
+            Edit::Buckets => self.is_balanced = !self.is_balanced,
+            Edit::Times => {
+                (self.autonomy_secs, self.flight_secs) =
+                    if self.flight_secs == 5 { (40, 2) } else { (60, 5) };
+            }
+        }
+    }
+
+    /// The network file. The pool of the visitors is small and its times are short, so its addresses change hands often.
+    pub(super) fn text(&self) -> String {
+        let Self { address_bits, prefix_bits, name, range_size, autonomy_secs, flight_secs, .. } = *self;
+        let buckets = if self.is_balanced { "load-balancing" } else { "hot-standby" };
+        let first = 0xffff_u16 << (48 - prefix_bits);
+        let times = format!("autonomy = \"{autonomy_secs}s\"\nmclt = \"{}s\"", 2 * autonomy_secs);
+        format!(
+            r#"
+timing = {{ flight = "{flight_secs}s" }}
+lifetimes = {{ preferred = "16s", valid = "120s" }}
+link = [{{ name = "lan", prefixes = ["2001:db8:1::/64"] }}, {{ name = "far", prefixes = ["2001:db8:2::/64"] }}]
+
+[[relationship]]
+name = "pair"
+primary = "fe-a"
+secondary = "fe-b"
+pools = ["addresses-{name}", "prefixes-{name}", "visitors-{name}"]
+buckets = "{buckets}"
+
+[[pool]]
+name = "addresses-{name}"
+link = "lan"
+addresses = "2001:db8:1:0:1::/{address_bits}"
+{times}
+
+[[pool]]
+name = "prefixes-{name}"
+link = "lan"
+prefixes = "2001:db8:{first:x}::/{prefix_bits}"
+delegated_length = 56
+range_size = {}
+{times}
+
+[[pool]]
+name = "visitors-{name}"
+link = "far"
+addresses = "2001:db8:2:0:1::/122"
+range_size = {range_size}
+preferred_lifetime = "4s"
+valid_lifetime = "8s"
+mclt = "5s"
+autonomy = "{autonomy_secs}s"
+decline_quarantine = "3s"
+affinity = "0s"
+"#,
+            8 * range_size
+        )
+    }
+}

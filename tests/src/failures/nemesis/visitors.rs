@@ -1,0 +1,154 @@
+//! Clients behind a relay that stay for some seconds. Then they release their address, decline it, or just leave.
+
+use std::collections::BTreeMap;
+use std::net::{Ipv6Addr, SocketAddrV6, UdpSocket};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use anyhow::{Result, anyhow, bail};
+use leasehold::load::client::{Behaviour, Client, Handled, Phase};
+use leasehold::load::message::{ClientDuid, MESSAGE_LEN_MAX};
+use leasehold_frontend::codec::encode::Writer;
+use leasehold_frontend::codec::relay::RelayHeader;
+use leasehold_frontend::codec::reply::{ServerMessage, unwrap_relay_reply};
+use leasehold_frontend::codec::wire::{SERVER_PORT, msg, opt};
+use leasehold_frontend::io::clock::now;
+use leasehold_proto::time::LocalTime;
+use rand::rngs::SmallRng;
+use rand::{Rng as _, SeedableRng as _};
+
+use crate::netns::{Lab, Node, Side};
+
+/// The number in their DUIDs that tells them from the other generated clients.
+const RUN: u32 = 3;
+/// They come in turn, so each comes back after half a minute.
+const VISITORS: u32 = 150;
+const ONE_EVERY: Duration = Duration::from_millis(200);
+const BEHAVIOUR: Behaviour =
+    Behaviour { addresses: true, prefixes: false, rapid_commit: false, renew_after: None };
+
+/// The thread that plays them. It ends when this is dropped.
+pub(super) struct Visitors {
+    is_over: Arc<AtomicBool>,
+    thread: Option<JoinHandle<Result<()>>>,
+}
+
+impl Visitors {
+    pub(super) fn start(lab: &Lab, seed: u64) -> Result<Self> {
+        let socket = lab.inside(Node::Relay, || UdpSocket::bind((Ipv6Addr::UNSPECIFIED, SERVER_PORT)))??;
+        socket.set_read_timeout(Some(Duration::from_millis(20)))?;
+        let mut relay = Relay {
+            socket,
+            servers: [Side::A, Side::B]
+                .map(|side| SocketAddrV6::new(lab.near_address(side), SERVER_PORT, 0, 0)),
+            link_address: lab.relay_link_address(),
+            visits: BTreeMap::new(),
+        };
+        let is_over = Arc::new(AtomicBool::new(false));
+        let seen = Arc::clone(&is_over);
+        Ok(Self { is_over, thread: Some(std::thread::spawn(move || relay.run(seed, &seen))) })
+    }
+
+    /// Ends them. Fails if one got a wrong answer.
+    pub(super) fn end(mut self) -> Result<()> {
+        let thread = self.thread.take();
+        drop(self);
+        thread.map_or(Ok(()), |thread| thread.join().map_err(|_| anyhow!("the visitors panicked"))?)
+    }
+}
+
+impl Drop for Visitors {
+    fn drop(&mut self) {
+        self.is_over.store(true, Ordering::Relaxed);
+    }
+}
+
+struct Visit {
+    client: Client,
+    until: LocalTime,
+    /// The type of its last message. `None`: it leaves without one.
+    last_message: Option<u8>,
+}
+
+struct Relay {
+    socket: UdpSocket,
+    servers: [SocketAddrV6; 2],
+    link_address: Ipv6Addr,
+    visits: BTreeMap<u32, Visit>,
+}
+
+impl Relay {
+    fn run(&mut self, seed: u64, is_over: &AtomicBool) -> Result<()> {
+        let mut rng = SmallRng::seed_from_u64(seed);
+        let (mut number, mut next_at) = (0, now());
+        while !is_over.load(Ordering::Relaxed) {
+            if now() >= next_at {
+                (number, next_at) = ((number + 1) % VISITORS, next_at + ONE_EVERY);
+                let mut client = Client::new(ClientDuid::new(RUN, number), 1, &BEHAVIOUR, rng.random());
+                client.start(now());
+                let until = now() + Duration::from_millis(rng.random_range(100..6000));
+                let last_message = match rng.random_range(0..8) {
+                    0 => None,
+                    1 => Some(msg::DECLINE),
+                    _ => Some(msg::RELEASE),
+                };
+                self.visits.insert(number, Visit { client, until, last_message });
+            }
+            self.visits.retain(|_, visit| visit.goes_on());
+            self.send()?;
+            self.receive()?;
+        }
+        Ok(())
+    }
+
+    fn send(&mut self) -> Result<()> {
+        let (mut inner, mut outer) = (Vec::new(), Vec::new());
+        for (number, visit) in &mut self.visits {
+            visit.client.poll(now(), &BEHAVIOUR, &mut Writer::new(&mut inner, MESSAGE_LEN_MAX))?;
+            let Some(kind) = inner.first_mut() else { continue };
+            // A Decline differs from a Release only in its type.
+            if let (msg::RELEASE, Some(last)) = (*kind, visit.last_message) {
+                *kind = last;
+            }
+            let peer_address = Ipv6Addr::from_bits((0xfe80 << 112) | u128::from(*number + 1));
+            let header = RelayHeader { hop_count: 0, link_address: self.link_address, peer_address };
+            let mut out = Writer::new(&mut outer, MESSAGE_LEN_MAX);
+            out.relay_header(msg::RELAY_FORWARD, &header)?;
+            out.option(opt::RELAY_MESSAGE, &inner)?;
+            for server in self.servers {
+                self.socket.send_to(&outer, server)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn receive(&mut self) -> Result<()> {
+        let mut buffer = [0; 1500];
+        let Ok(length) = self.socket.recv(&mut buffer) else { return Ok(()) };
+        let answer =
+            unwrap_relay_reply(&buffer[..length]).and_then(|reply| ServerMessage::decode(reply.payload));
+        let answer = answer.map_err(|why| anyhow!("a visitor cannot read its answer: {why:?}"))?;
+        let number = answer.client_id.and_then(|duid| ClientDuid::client_of(RUN, duid));
+        if let Some(visit) = number.and_then(|number| self.visits.get_mut(&number))
+            && let Handled::Wrong(fault) = visit.client.handle(now(), &BEHAVIOUR, &answer, &mut Vec::new())
+        {
+            bail!("a visitor got a wrong answer: {fault:?}");
+        }
+        Ok(())
+    }
+}
+
+impl Visit {
+    /// Begins to leave when the time is over. False once the client is gone.
+    fn goes_on(&mut self) -> bool {
+        if now() < self.until {
+            return true;
+        }
+        if self.client.phase() == Phase::Bound && self.last_message.is_some() {
+            self.client.release(now());
+        }
+        self.client.phase() == Phase::Releasing
+    }
+}
