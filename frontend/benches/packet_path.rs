@@ -111,9 +111,16 @@ fn engine() -> Engine {
         draining: false,
         reconfigure_secret: None,
         reconfigure_orders: 0,
+        hosts_follow: false,
     };
     engine.apply(NOW, FromStore::Welcome(welcome), &mut sink);
-    let load = LoadChunk { leases: vec![], ranges: vec![], registrations: vec![], done: Some(LogIndex(10)) };
+    let load = LoadChunk {
+        leases: vec![],
+        ranges: vec![],
+        registrations: vec![],
+        done: Some(LogIndex(10)),
+        ..Default::default()
+    };
     engine.apply(NOW, FromStore::Load(load), &mut sink);
     engine.drain(NOW, &mut sent);
     let mut events: Vec<StoreEvent> = (0..2)

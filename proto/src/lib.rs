@@ -1,11 +1,12 @@
 //! The contract between the parts of Leasehold.
 //!
 //! It has the generated gRPC types ([`v1`]), the project's terms as checked types ([`words`], [`time`], [`lease`],
-//! [`pool`], [`registration`], [`network`], [`session`]), the rules that both sides obey ([`lifetimes`]: the arithmetic
+//! [`pool`], [`host`], [`registration`], [`network`], [`session`]), the rules that both sides obey ([`lifetimes`]: the arithmetic
 //! of R3 and R4), and how the parts authenticate each other ([`identity`], [`tls`]). `store` and `frontend` both stand
 //! on this crate and never import each other.
 
 pub mod convert;
+pub mod host;
 pub mod identity;
 pub mod lease;
 pub mod lifetimes;

@@ -156,6 +156,15 @@ impl Geometry {
         self.prefix_at(self.last_slot).last_bits()
     }
 
+    /// The first and last slot that have one of the addresses from `first` to `last`; `None` if none has.
+    #[must_use]
+    pub fn slots_between(&self, first: u128, last: u128) -> Option<(u64, u64)> {
+        let (first, last) = (first.max(self.first), last.min(self.last_bits()));
+        let slot =
+            |bits: u128| u64::try_from((bits - self.first) >> (128 - u32::from(self.length_bits))).ok();
+        if first <= last { slot(first).zip(slot(last)) } else { None }
+    }
+
     /// Whether two pools share an address.
     #[must_use]
     pub fn overlaps(&self, other: &Self) -> bool {
@@ -280,6 +289,14 @@ impl Exclude {
 }
 
 impl Pool {
+    /// The ranges that overlap with an address or prefix of any length.
+    #[must_use]
+    pub fn ranges_at(&self, prefix: Prefix) -> Option<std::ops::RangeInclusive<RangeId>> {
+        let (first, last) = self.geometry.slots_between(prefix.bits(), prefix.last_bits())?;
+        let range = |slot| RangeId { pool: self.id, slice: self.geometry.slice_of(slot) };
+        Some(range(first)..=range(last))
+    }
+
     /// The desired preferred and valid lifetime for a lease. A lifetime that is asked for is kept within the bounds. If
     /// none is asked for, the default counts.
     #[must_use]

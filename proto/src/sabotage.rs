@@ -59,6 +59,12 @@ pub enum Mechanism {
     CommittedFirstStays,
     /// R9: an address that the client turns out not to use is released.
     UnusedReleased,
+    /// R10: a reservation begins only when pools have nothing there.
+    ReservationBegins,
+    /// R10: a reservation ends, or goes to another client, only when all promises of it are over.
+    ReservationEnds,
+    /// R10: a port's reservation is given to one DUID at a time.
+    OneClientOfPort,
 }
 
 #[cfg(feature = "sabotage")]

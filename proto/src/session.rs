@@ -4,6 +4,7 @@
 //! changes. From the store: one stream in the order of the log, and answers outside that order. The Protobuf forms are
 //! in `session.proto`, and `convert` converts them.
 
+use crate::host::HostEvent;
 use crate::lease::{Lease, LeaseUpdate};
 use crate::network::Network;
 use crate::reconfigure::{ReconfigureOrder, ReconfigureSecret};
@@ -75,6 +76,8 @@ pub struct Hello {
     pub resume_index: LogIndex,
     /// Whether a load was completed in this session.
     pub loaded: bool,
+    /// Whether it keeps R10. A frontend of the first release does not.
+    pub knows_hosts: bool,
     /// A proof of the machine on which the frontend runs, if it has one (R6).
     pub host: Option<HostProof>,
 }
@@ -114,6 +117,9 @@ pub struct SessionBatch {
     /// What clients told about their own addresses (RFC 9686), at most once for each address. The store takes these
     /// after the updates.
     pub registrations: Vec<RegistrationUpdate>,
+    /// Updates of fixed leases (R10). `Adopt` is the claim of a client on a port. The `base_version` of a promise or claim
+    /// is the reservation's `since`; that of a Release or Decline is how far the session had read.
+    pub fixed: Vec<LeaseUpdate>,
 }
 
 /// A request for ranges of one pool.
@@ -244,6 +250,8 @@ pub struct Welcome {
     /// The number of orders to ask clients that the cluster has given so far. Replay values are computed from it
     /// (SV-405).
     pub reconfigure_orders: u64,
+    /// Whether the load begins with hosts and reservations. If a load follows without them, there are none.
+    pub hosts_follow: bool,
 }
 
 /// Why a connection was not taken, or is ended.
@@ -281,6 +289,10 @@ pub struct LoadChunk {
     pub ranges: Vec<RangeRecord>,
     /// Registrations on links on which its relationships have pools.
     pub registrations: Vec<Arc<Registration>>,
+    /// Hosts and reservations, of all links.
+    pub hosts: Vec<HostEvent>,
+    /// Set on the last piece that has these.
+    pub hosts_done: bool,
     /// Set on the last piece. The load is complete once the stream has brought everything up to this index.
     pub done: Option<LogIndex>,
 }
@@ -354,6 +366,8 @@ pub enum StoreEvent {
     /// A registration changed or ended. Or the store refused one that this session reported, and this is the one that
     /// it has.
     Registration(Arc<Registration>),
+    /// A host or a reservation has changed.
+    Host(HostEvent),
 }
 
 /// The answer to one batch. Everything in it is committed as of the entry's index, except what was refused.

@@ -99,6 +99,7 @@ impl World {
             acked_index: LogIndex(self.index),
             closing: false,
             registrations: Vec::new(),
+            fixed: Vec::new(),
         }
     }
 

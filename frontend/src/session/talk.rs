@@ -315,6 +315,7 @@ mod tests {
             acked_index: LogIndex(0),
             closing: false,
             registrations: Vec::new(),
+            fixed: Vec::new(),
         }))
     }
 

@@ -35,6 +35,7 @@ impl From<&SessionBatch> for v1::SessionBatch {
             returned: b.returned.iter().map(|r| (*r).into()).collect(),
             acked_index: b.acked_index.0,
             closing: b.closing,
+            fixed: b.fixed.iter().map(Into::into).collect(),
             registrations: b.registrations.iter().map(Into::into).collect(),
         }
     }
@@ -58,6 +59,7 @@ impl TryFrom<&v1::SessionBatch> for SessionBatch {
             returned: raw.returned.iter().map(RangeId::from).collect(),
             acked_index: LogIndex(raw.acked_index),
             closing: raw.closing,
+            fixed: raw.fixed.iter().map(LeaseUpdate::try_from).collect::<Result<_, _>>()?,
             registrations: raw
                 .registrations
                 .iter()
@@ -76,6 +78,7 @@ impl From<&ToStore> for v1::FrontendMessage {
                 resume_epoch: h.resume_epoch.0,
                 resume_index: h.resume_index.0,
                 loaded: h.loaded,
+                knows_hosts: h.knows_hosts,
                 host: h.host.as_ref().map(Into::into),
             }),
             ToStore::Batch(b) => frontend_message::Body::Batch(b.as_ref().into()),
@@ -172,6 +175,7 @@ impl TryFrom<&v1::FrontendMessage> for ToStore {
                     resume_epoch: Epoch(h.resume_epoch),
                     resume_index: LogIndex(h.resume_index),
                     loaded: h.loaded,
+                    knows_hosts: h.knows_hosts,
                     host: h.host.as_ref().map(HostProof::try_from).transpose()?,
                 })
             }
@@ -256,6 +260,7 @@ impl From<&StoreEvent> for v1::StoreEvent {
             StoreEvent::Draining { on } => store_event::Body::Draining(v1::Draining { on: *on }),
             StoreEvent::ReconfigureSecret(s) => store_event::Body::ReconfigureSecret(s.into()),
             StoreEvent::Reconfigure(order) => store_event::Body::Reconfigure(order.as_ref().into()),
+            StoreEvent::Host(event) => store_event::Body::Host(event.into()),
             StoreEvent::Registration(r) => store_event::Body::Registration(r.as_ref().into()),
         };
         Self { body: Some(body) }
@@ -297,6 +302,7 @@ impl TryFrom<&v1::StoreEvent> for StoreEvent {
             store_event::Body::Draining(d) => Self::Draining { on: d.on },
             store_event::Body::ReconfigureSecret(s) => Self::ReconfigureSecret(s.try_into()?),
             store_event::Body::Reconfigure(order) => Self::Reconfigure(Arc::new(order.try_into()?)),
+            store_event::Body::Host(event) => Self::Host(event.try_into()?),
             store_event::Body::Registration(r) => Self::Registration(Arc::new(r.try_into()?)),
         })
     }
@@ -317,6 +323,7 @@ impl From<&FromStore> for v1::StoreMessage {
                 network: w.network.as_ref().map(|n| n.to_wire().clone()),
                 supersedes: w.supersedes.0,
                 draining: w.draining,
+                hosts_follow: w.hosts_follow,
                 reconfigure_secret: w.reconfigure_secret.as_ref().map(Into::into),
                 reconfigure_orders: w.reconfigure_orders,
             }),
@@ -329,6 +336,8 @@ impl From<&FromStore> for v1::StoreMessage {
                 leases: c.leases.iter().map(|l| l.as_ref().into()).collect(),
                 ranges: c.ranges.iter().map(Into::into).collect(),
                 registrations: c.registrations.iter().map(|r| r.as_ref().into()).collect(),
+                hosts: c.hosts.iter().map(Into::into).collect(),
+                hosts_done: c.hosts_done,
                 done: c.done.is_some(),
                 index: c.done.unwrap_or_default().0,
             }),
@@ -386,6 +395,7 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
                 network: w.network.as_ref().map(network).transpose()?,
                 supersedes: Epoch(w.supersedes),
                 draining: w.draining,
+                hosts_follow: w.hosts_follow,
                 reconfigure_secret: w.reconfigure_secret.as_ref().map(TryInto::try_into).transpose()?,
                 reconfigure_orders: w.reconfigure_orders,
             }),
@@ -402,6 +412,8 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
                     .iter()
                     .map(|r| Registration::try_from(r).map(Arc::new))
                     .collect::<Result<_, _>>()?,
+                hosts: c.hosts.iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
+                hosts_done: c.hosts_done,
                 done: c.done.then_some(LogIndex(c.index)),
             }),
             store_message::Body::Entry(e) => Self::Entry(StreamEntry {

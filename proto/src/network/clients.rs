@@ -1,11 +1,10 @@
-//! The items by which the configuration tells clients apart: classes, single hosts, and selectors of links (SV-153,
+//! The items by which the configuration tells clients apart: classes, and selectors of links (SV-153,
 //! SV-157).
 //!
 //! All values are opaque and compared octet by octet. Does not know messages: the frontend reads the fields.
 
 use super::{ClientField, Options};
 use crate::lifetimes::LifetimeWish;
-use crate::words::Duid;
 
 /// A test that is true if the field has one of the values.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,7 +20,7 @@ pub struct ClientTest {
 pub struct Class {
     /// Its name.
     pub name: String,
-    /// The tests, which must all be true.
+    /// The tests, which must all be true. Without any, only hosts that name the class are members.
     pub tests: Vec<ClientTest>,
     /// Options for members of the class (OP-05).
     pub options: Options,
@@ -29,17 +28,6 @@ pub struct Class {
     pub lifetimes: LifetimeWish,
     /// Whether members get no answer (SEC-10).
     pub drop: bool,
-}
-
-/// One client, by its DUID.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Host {
-    /// Its name.
-    pub name: String,
-    /// Its DUID.
-    pub duid: Duid,
-    /// Its options (OP-05).
-    pub options: Options,
 }
 
 /// Selects a link by what one relay says. A field that is not given matches anything.

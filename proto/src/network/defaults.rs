@@ -146,6 +146,15 @@ fn inherit_lifetimes(pool: &mut v1::Pool, from: [Option<v1::Lifetimes>; 2]) {
     pool.lifetimes = (bounds != v1::Lifetimes::default()).then_some(bounds);
 }
 
+/// A pool that says nothing itself, for the times of fixed leases on a link without pools. The store goes by them when it
+/// applies an entry, so other defaults for lifetimes or autonomy need a new format.
+pub(super) fn silent_pool(kind: IaKind, above: [Option<v1::Lifetimes>; 2]) -> v1::Pool {
+    let mut pool = v1::Pool { kind: v1::IaKind::from(kind).into(), ..Default::default() };
+    inherit_lifetimes(&mut pool, above);
+    fill_pool(&mut pool);
+    pool
+}
+
 fn fill_pool(pool: &mut v1::Pool) {
     let is_prefix = pool.kind == i32::from(v1::IaKind::Pd);
     let bounds = pool.lifetimes.unwrap_or_default();

@@ -11,22 +11,28 @@ pub mod auto;
 mod check;
 mod clients;
 mod defaults;
+mod hosts;
 pub mod keys;
 mod limits;
 mod options;
+mod places;
 
 pub use crate::v1::{Answering, BucketMode, ClientField};
+pub(crate) use check::option_values;
 pub use check::{Item, NetworkError, stored_pool};
-pub use clients::{Class, ClientTest, Host, LinkSelector};
+pub use clients::{Class, ClientTest, LinkSelector};
 pub use defaults::{check_complete, complete, fill_defaults, spell_out};
+pub use hosts::FixedTerms;
 pub use limits::Limits;
 pub use options::{OptionValue, Options};
 
+use crate::host::Host;
 use crate::lifetimes::Timing;
 use crate::pool::Pool;
 use crate::v1;
 use crate::words::{Duid, FrontendId, LinkId, PoolId, Prefix, RelationshipId};
-use std::collections::BTreeMap;
+use places::Places;
+use std::sync::Arc;
 
 /// A checked configuration. Links, pools and relationships stand in the order of the file.
 #[derive(Debug, Clone, PartialEq)]
@@ -43,8 +49,8 @@ pub struct Network {
     pub options: Options,
     /// Classes of clients. If several classes set an option or a lifetime, the order decides.
     pub classes: Vec<Class>,
-    /// Single clients, each with its name and DUID.
-    pub hosts: Vec<Host>,
+    /// Single clients. The store has more, which are not part of the network.
+    pub hosts: Vec<Arc<Host>>,
     /// Sources from which Relay-forwards are accepted; empty: all (SEC-04).
     pub relays: Vec<Prefix>,
     /// Codes of options that relays may supply to clients (SV-176), sorted.
@@ -63,24 +69,6 @@ pub struct Network {
 }
 
 impl Eq for Network {}
-
-/// Where each item stands, by its number. There may be tens of thousands.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Places {
-    links: BTreeMap<LinkId, usize>,
-    pools: BTreeMap<PoolId, usize>,
-    relationships: BTreeMap<RelationshipId, usize>,
-}
-
-impl Places {
-    fn new(links: &[Link], pools: &[Pool], relationships: &[Relationship]) -> Self {
-        Self {
-            links: links.iter().enumerate().map(|(at, link)| (link.id, at)).collect(),
-            pools: pools.iter().enumerate().map(|(at, pool)| (pool.id, at)).collect(),
-            relationships: relationships.iter().enumerate().map(|(at, one)| (one.id, at)).collect(),
-        }
-    }
-}
 
 /// The frontends among which the store chooses partners.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -120,6 +108,18 @@ pub struct Link {
     pub register_addresses: bool,
     /// Whether other DHCPv6 servers serve this link too. Then a lease that is unknown here may be theirs (SV-343).
     pub other_servers: bool,
+}
+
+impl Link {
+    /// Whether an address lies outside all on-link prefixes. Delegated prefixes are never wrong in this sense, and nothing
+    /// is on a link without configured prefixes.
+    #[must_use]
+    #[inline]
+    pub fn is_off_link(&self, prefix: Prefix) -> bool {
+        prefix.is_address()
+            && !self.prefixes.is_empty()
+            && !self.prefixes.iter().any(|on_link| on_link.contains(prefix))
+    }
 }
 
 /// One logical DHCP server.

@@ -67,6 +67,12 @@ impl Prefix {
         self.len_bits == 128
     }
 
+    /// The kind of IA in which it is given as a fixed lease.
+    #[must_use]
+    pub fn kind(self) -> super::IaKind {
+        if self.is_address() { super::IaKind::Na } else { super::IaKind::Pd }
+    }
+
     /// The last address, as a big-endian number.
     #[must_use]
     pub fn last_bits(self) -> u128 {

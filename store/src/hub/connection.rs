@@ -24,6 +24,8 @@ pub(super) enum Proposal {
 #[derive(Debug)]
 pub(super) struct Connection {
     pub(super) frontend: FrontendId,
+    /// Whether the frontend keeps R10.
+    pub(super) knows_hosts: bool,
     /// None until the session is opened.
     pub(super) stream: Option<Stream>,
     /// Commands proposed whose outcome is not known.
@@ -65,6 +67,14 @@ pub(super) struct Progress {
 /// How far a load has come, in this order.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Load {
+    Hosts {
+        /// The number of the next row.
+        from: u64,
+    },
+    Reservations {
+        /// The last one sent.
+        after: Option<Prefix>,
+    },
     Ranges {
         /// The last range looked at.
         after: Option<RangeId>,

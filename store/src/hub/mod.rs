@@ -14,6 +14,7 @@
 
 mod connection;
 mod history;
+mod hosts;
 mod inquiries;
 mod links;
 mod liveness;
@@ -254,8 +255,10 @@ impl Hub {
         let is_new_network = events.iter().any(|e| matches!(e.event, StoreEvent::Network(_)));
         let connected: Vec<(Epoch, ConnectionId)> = self.by_epoch.iter().map(|(e, id)| (*e, *id)).collect();
         for (epoch, id) in connected {
-            let Some(frontend) = self.connections.get(&id).map(|c| &c.frontend) else { continue };
-            if is_new_network && !machine.admits(frontend, epoch) {
+            let Some(Connection { frontend, knows_hosts, .. }) = self.connections.get(&id) else { continue };
+            if !knows_hosts && hosts::needs_hosts(&events) {
+                self.send_older_release_away(id);
+            } else if is_new_network && !machine.admits(frontend, epoch) {
                 let frontend = frontend.clone();
                 self.send_stranger_away(id, &frontend);
             } else if joined.contains(frontend) {

@@ -1,6 +1,7 @@
 //! Opens and resumes sessions, and handles the messages of a session that was welcomed.
 
 use super::connection::{Connection, Load, Progress, Proposal, Stream};
+use super::hosts::needs_hosts;
 use super::{ConnectionId, Hub, HubOutput, Token};
 use crate::machine::{Command, Machine, SessionView};
 use leasehold_proto::session::{FromStore, Hello, RefusalReason, StoreEvent, StreamEntry, ToStore, Welcome};
@@ -20,8 +21,17 @@ impl Hub {
             return;
         }
         let inquiries = VecDeque::new();
-        let connection = Connection { frontend: frontend.clone(), stream: None, unanswered: 0, inquiries };
+        let connection = Connection {
+            frontend: frontend.clone(),
+            knows_hosts: hello.knows_hosts,
+            stream: None,
+            unanswered: 0,
+            inquiries,
+        };
         self.connections.insert(id, connection);
+        if self.refuses_older_release(id, machine) {
+            return;
+        }
         if hello.resume_epoch.is_none() {
             self.propose(id, Proposal::Open, Command::OpenSession { frontend, host: hello.host });
             return;
@@ -72,6 +82,8 @@ impl Hub {
     /// must have every entry since.
     fn can_resume(&self, hello: &Hello) -> bool {
         hello.loaded
+            && (hello.knows_hosts
+                || !self.history.above(hello.resume_index).any(|entry| needs_hosts(&entry.events)))
             && self.history.reaches_back_to(hello.resume_index)
             && self.joined.get(&hello.frontend).is_none_or(|since| *since <= hello.resume_index)
     }
@@ -104,6 +116,9 @@ impl Hub {
             self.send_stranger_away(id, &session.frontend);
             return;
         }
+        if self.refuses_older_release(id, machine) {
+            return;
+        }
         if let Some(older) = self.by_epoch.get(&epoch).copied().filter(|o| *o != id) {
             self.close(older);
         }
@@ -117,7 +132,7 @@ impl Hub {
                 epoch,
                 welcomed_at: now,
                 catching_up: resume,
-                load: resume.is_none().then_some(Load::Ranges { after: None }),
+                load: resume.is_none().then(|| Load::first(machine)),
                 paused: false,
                 reloads_until,
                 told: BTreeMap::new(),
@@ -136,6 +151,7 @@ impl Hub {
                     epoch,
                     index,
                     resumed: true,
+                    hosts_follow: false,
                     applied_sequence,
                     network,
                     supersedes,
@@ -176,6 +192,7 @@ impl Hub {
             epoch,
             index,
             resumed: false,
+            hosts_follow: machine.has_hosts(),
             applied_sequence: session.applied_sequence,
             network: machine.network().cloned(),
             supersedes: unclean_predecessor(machine, epoch),

@@ -1,7 +1,7 @@
 //! What the store sends to a welcomed session from the log: entries, the catch-up, the load.
 
 use super::connection::Load;
-use super::{ConnectionId, Hub, HubOutput};
+use super::{ConnectionId, Hub, HubOutput, hosts};
 use crate::machine::{Audience, Event, Machine};
 use leasehold_proto::session::{FromStore, LoadChunk, StreamEntry};
 use leasehold_proto::words::{Epoch, FrontendId, LogIndex};
@@ -70,6 +70,10 @@ impl Hub {
         let (frontend, len) = (&connection.frontend, self.settings.load_piece_len);
         let mut chunk = LoadChunk::default();
         stream.load = match load {
+            Load::Hosts { from } => Some(hosts::piece_of_hosts(machine, from, len, &mut chunk)),
+            Load::Reservations { after } => {
+                Some(hosts::piece_of_reservations(machine, after, len, &mut chunk))
+            }
             Load::Ranges { after } => {
                 let ranges = machine.owned_ranges_above(after);
                 let concerns = |pool| machine.pool_concerns(pool, frontend);
@@ -104,8 +108,11 @@ impl Hub {
         if chunk != LoadChunk::default() {
             self.out.push(HubOutput::Send(id, FromStore::Load(chunk)));
         }
-        // The first leases go with the last ranges: most sessions get their whole load at once.
-        if let (Load::Ranges { .. }, Some(next @ Load::Leases { .. })) = (load, next) {
+        // Up to the leases, each part begins as soon as the one before ends: most sessions get their whole load at once.
+        if let (Load::Hosts { .. }, Some(next @ Load::Reservations { .. }))
+        | (Load::Reservations { .. }, Some(next @ Load::Ranges { .. }))
+        | (Load::Ranges { .. }, Some(next @ Load::Leases { .. })) = (load, next)
+        {
             self.load_piece(id, next, machine);
         }
     }

@@ -118,6 +118,15 @@ pub enum Command {
     },
     /// An operator ends a lease. It becomes free without waiting for sessions that are gone. This is an override, too.
     EndLease(Prefix),
+    /// An operator adds hosts to the store.
+    PutHosts {
+        /// Each is taken or refused by itself.
+        hosts: Vec<v1::Host>,
+        /// Whether one may take the place of its namesake.
+        replace: bool,
+    },
+    /// An operator removes the store's hosts of these names.
+    RemoveHosts(Vec<String>),
     /// The next step of relationships that are left to the store, if there is one.
     Respread,
     /// A new random secret, from which clients' reconfigure keys are derived. It is kept only if the cluster has none
@@ -273,6 +282,8 @@ impl Command {
             Body::EndLease(e) => Self::EndLease(leasehold_proto::convert::prefix(
                 e.prefix.as_ref().ok_or(ConvertError::Missing("prefix"))?,
             )?),
+            Body::PutHosts(v1::PutHosts { hosts, replace }) => Self::PutHosts { hosts, replace },
+            Body::RemoveHosts(v1::RemoveHosts { names }) => Self::RemoveHosts(names),
             Body::Respread(v1::Respread {}) => Self::Respread,
             Body::KeepSecret(secret) => Self::KeepSecret((&secret).try_into()?),
             Body::Reconfigure(r) => Self::Reconfigure {
@@ -330,6 +341,10 @@ impl Command {
                 newest: newest.0,
             }),
             Self::EndLease(prefix) => Body::EndLease(v1::EndLease { prefix: Some((*prefix).into()) }),
+            Self::PutHosts { hosts, replace } => {
+                Body::PutHosts(v1::PutHosts { hosts: hosts.clone(), replace: *replace })
+            }
+            Self::RemoveHosts(names) => Body::RemoveHosts(v1::RemoveHosts { names: names.clone() }),
             Self::Respread => Body::Respread(v1::Respread {}),
             Self::KeepSecret(secret) => Body::KeepSecret(secret.into()),
             Self::Reconfigure { whom, message } => Body::Reconfigure(v1::AskReconfigure {

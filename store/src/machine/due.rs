@@ -80,7 +80,8 @@ impl Machine {
     /// When the machine next needs to know the time. The leader then sends a batch, an empty one if need be.
     #[must_use]
     pub fn next_due(&self) -> Option<ClusterTime> {
-        if self.more_to_free || self.unsettled.more { Some(self.time) } else { self.due.first() }
+        let due = if self.more_to_free || self.unsettled.more { Some(self.time) } else { self.due.first() };
+        due.into_iter().chain(self.reservations.next_due(self.time).filter(|_| !self.restoring)).min()
     }
 
     /// Does what is due, with at most [`STEP_MAX`] changes. Stale reminders do not count. So nodes whose indexes have

@@ -87,6 +87,7 @@ impl Machine {
         }
         match kind {
             RowKey::Lease(prefix) => self.leases.detach(prefix, applied),
+            RowKey::Reservation(prefix) => self.reservations.detach(prefix, applied),
             RowKey::Range(range) => self.ranges.detach(range),
             RowKey::Relationship(id) => {
                 if let Some(members) = self.relationships.change(&id) {
@@ -151,7 +152,7 @@ impl Machine {
             let until = until + mclt;
             until + self.timing().guard(until.saturating_since(self.time))
         });
-        over.chain(acknowledged).max().unwrap_or(self.time)
+        over.chain(acknowledged).max().unwrap_or(self.time).max(self.all_fixed_over_from_now())
     }
 
     /// Whether no ranges are granted yet, because promises of the old cluster may be in force.

@@ -12,6 +12,7 @@
 mod command;
 mod due;
 mod founding;
+mod hosts;
 pub mod invariants;
 mod leases;
 mod network;
@@ -32,6 +33,7 @@ mod view;
 pub use command::{
     Command, CommandBatch, CommandError, FORMAT_FIRST, FORMAT_VERSION, FormatError, Found, OldRows, Restored,
 };
+pub use hosts::{HOSTS_AT_ONCE, HOSTS_MAX, Obstacle};
 pub use leases::{Conflict, ConflictKind, Promiser};
 pub use outcome::{Applied, Audience, DeclareRefusal, Event, NetworkRefusal, Outcome};
 pub use pool_view::{ClosedUntil, PoolShare, PoolView};
@@ -86,6 +88,8 @@ impl Machine {
                     self.remove_frontend(frontend, *newest, &mut out)
                 }
                 Command::EndLease(prefix) => self.end_by_order(*prefix, &mut out),
+                Command::PutHosts { hosts, replace } => self.put_hosts(hosts, *replace, &mut out),
+                Command::RemoveHosts(names) => self.remove_hosts(names, &mut out),
                 Command::Respread => self.respread(&mut out),
                 Command::Drain { frontend, on } => self.drain(frontend, *on, &mut out),
                 Command::KeepSecret(secret) => self.keep_secret(secret, &mut out),
@@ -99,6 +103,7 @@ impl Machine {
         self.sort_out_held_back();
         self.free_watermarked(&mut out);
         self.settle(&mut out);
+        self.settle_reservations(!out.events.is_empty() || !batch.commands.is_empty(), &mut out);
         self.take_changed_rows(&mut out);
         out
     }

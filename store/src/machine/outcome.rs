@@ -60,6 +60,8 @@ pub enum Outcome {
     DeclareRefused(DeclareRefusal),
     /// An operator's order has ended a lease. `false`: there was none.
     LeaseEnded(bool),
+    /// What became of each host of a command.
+    Hosts(Vec<leasehold_proto::v1::HostResult>),
     /// A frontend is drained from now on, or serves again; it was so already with `changed: false`.
     Drained {
         /// Whether anything changed.

@@ -18,6 +18,8 @@ pub(super) enum RowKey {
     Registration(u128),
     GrantedBefore(u128),
     Version(u64),
+    Host(u64),
+    Reservation(Prefix),
 }
 
 impl RowKey {
@@ -43,8 +45,8 @@ impl RowKey {
                 key.extend(range.pool.0.to_be_bytes());
                 key.extend(range.slice.to_be_bytes());
             }
-            Self::Lease(prefix) => {
-                key.push(7);
+            Self::Lease(prefix) | Self::Reservation(prefix) => {
+                key.push(if matches!(self, Self::Lease(_)) { 7 } else { 15 });
                 key.extend(prefix.bits().to_be_bytes());
                 key.push(prefix.len_bits());
             }
@@ -66,6 +68,10 @@ impl RowKey {
                 key.push(13);
                 key.extend(number.to_be_bytes());
             }
+            Self::Host(number) => {
+                key.push(14);
+                key.extend(number.to_be_bytes());
+            }
         }
         key
     }
@@ -80,6 +86,10 @@ impl RowKey {
         let (family, rest) = key.split_first()?;
         let number = |octets: &[u8]| octets.try_into().map(u64::from_be_bytes).ok();
         let id = |octets: &[u8]| octets.try_into().map(u32::from_be_bytes).ok();
+        let prefix = |octets: &[u8]| {
+            let (bits, length) = octets.split_first_chunk()?;
+            Prefix::new(u128::from_be_bytes(*bits), u32::from(*length.first()?)).ok()
+        };
         Some(match family {
             1 => Self::Cluster,
             2 => Self::Network,
@@ -90,17 +100,15 @@ impl RowKey {
                 let (pool, slice) = rest.split_at_checked(4)?;
                 Self::Range(RangeId { pool: PoolId(id(pool)?), slice: number(slice)? })
             }
-            7 => {
-                let (bits, length) = rest.split_at_checked(16)?;
-                let bits = bits.try_into().map(u128::from_be_bytes).ok()?;
-                Self::Lease(Prefix::new(bits, u32::from(*length.first()?)).ok()?)
-            }
+            7 => Self::Lease(prefix(rest)?),
             8 => Self::Draining,
             9 => Self::Conflict(number(rest)?),
             10 => Self::Written,
             11 => Self::Registration(rest.try_into().map(u128::from_be_bytes).ok()?),
             12 => Self::GrantedBefore(rest.try_into().map(u128::from_be_bytes).ok()?),
             13 => Self::Version(number(rest)?),
+            14 => Self::Host(number(rest)?),
+            15 => Self::Reservation(prefix(rest)?),
             _ => return None,
         })
     }

@@ -39,6 +39,8 @@ impl Machine {
         changed.extend(self.registrations.take_changed().into_iter().map(RowKey::Registration));
         changed.extend(self.granted_before.take_changed().into_iter().map(RowKey::GrantedBefore));
         changed.extend(self.versions.take_changed().into_iter().map(RowKey::Version));
+        changed.extend(self.hosts.take_changed().into_iter().map(RowKey::Host));
+        changed.extend(self.reservations.take_changed().into_iter().map(RowKey::Reservation));
         changed.sort();
         changed.dedup();
         let rows = changed.into_iter().map(|key| Row { key: key.encode(), value: self.row(key) });
@@ -59,7 +61,9 @@ impl Machine {
             .chain([RowKey::Written])
             .chain(self.registrations.keys().map(|k| RowKey::Registration(*k)))
             .chain(self.granted_before.spans().map(|(first, _)| RowKey::GrantedBefore(first)))
-            .chain(self.versions.keys().map(|k| RowKey::Version(*k)));
+            .chain(self.versions.keys().map(|k| RowKey::Version(*k)))
+            .chain(self.hosts.keys().map(|k| RowKey::Host(*k)))
+            .chain(self.reservations.keys().map(|k| RowKey::Reservation(*k)));
         keys.filter_map(|k| self.row(k).map(|value| (k.encode(), value)))
     }
 
@@ -92,6 +96,8 @@ impl Machine {
                     .encode_to_vec()
             }
             RowKey::Version(number) => self.versions.get(&number)?.encode_to_vec(),
+            RowKey::Host(number) => v1::Host::from(self.hosts.get(&number)?.as_ref()).encode_to_vec(),
+            RowKey::Reservation(prefix) => self.reservations.get(&prefix)?.to_row().encode_to_vec(),
         })
     }
 
@@ -115,6 +121,7 @@ impl Machine {
             restoring: self.restoring,
             timing_max,
             timing_lowering,
+            reservations: self.reservations.to_row(),
             reconfigure_secret: self.reconfigure.secret.as_ref().map(Into::into),
             reconfigure_orders: self.reconfigure.orders,
         }
@@ -185,6 +192,10 @@ impl Machine {
                 self.granted_before.read(first, last);
             }
             RowKey::Version(number) => self.versions.read(number, decode(value)?),
+            RowKey::Host(number) => {
+                self.hosts.read(number, (&decode::<v1::Host>(value)?).try_into().map_err(text)?)
+            }
+            RowKey::Reservation(_) => self.reservations.read(&decode(value)?).map_err(text)?,
         }
         Ok(())
     }
@@ -211,6 +222,9 @@ impl Machine {
         self.grants_held_until = ClusterTime::from_millis(row.grants_held_until_ms);
         self.restoring = row.restoring;
         self.allowances = Allowances::from_row(row);
+        if let Some(state) = &row.reservations {
+            self.reservations.read_state(state).map_err(text)?;
+        }
         let secret =
             row.reconfigure_secret.as_ref().map(ReconfigureSecret::try_from).transpose().map_err(text)?;
         self.reconfigure = Reconfigure { secret, orders: row.reconfigure_orders };

@@ -2,6 +2,7 @@
 //! when they are read.
 
 use super::due::Reminders;
+use super::hosts::{HostTable, ReservationTable};
 use super::leases::{Conflict, LeaseTable};
 use super::network::{Allowances, GrantedBefore, PoolTable, Unsettled};
 use super::ranges::RangeTable;
@@ -39,6 +40,8 @@ pub struct Machine {
     pub(super) sessions: SessionTable,
     pub(super) ranges: RangeTable,
     pub(super) leases: LeaseTable,
+    pub(super) hosts: HostTable,
+    pub(super) reservations: ReservationTable,
     /// By address (RFC 9686).
     pub(super) registrations: Records<u128, Arc<Registration>>,
     /// Drained frontends. They give their ranges back and get no new ones until they are told to serve again.

@@ -320,11 +320,16 @@ async fn confirm(node: &RaftNode<Replica>) -> bool {
 
 /// Updates and octets of a command, roughly.
 pub(super) fn size(command: &Command) -> (usize, usize) {
+    if let Command::PutHosts { hosts, .. } = command {
+        return (hosts.len(), hosts.iter().map(prost::Message::encoded_len).sum());
+    }
     let Command::Session(batch) = command else { return (1, UPDATE_BYTES) };
     let extra = |e: &leasehold_proto::lease::LeaseExtra| {
         e.relay.as_ref().map_or(0, |r| r.relay_chain.len()) + e.name.as_ref().map_or(0, |n| n.fqdn.len())
     };
-    let extras: usize = batch.updates.iter().filter_map(|u| u.extra.as_deref()).map(extra).sum();
-    let items = 1 + batch.updates.len() + batch.requests.len() + batch.returned.len();
-    (1 + batch.updates.len(), extras + items * UPDATE_BYTES)
+    let updates = batch.updates.len() + batch.fixed.len();
+    let extras: usize =
+        batch.updates.iter().chain(&batch.fixed).filter_map(|u| u.extra.as_deref()).map(extra).sum();
+    let items = 1 + updates + batch.requests.len() + batch.returned.len();
+    (1 + updates, extras + items * UPDATE_BYTES)
 }

@@ -133,6 +133,7 @@ mod tests {
             acked_index: LogIndex(0),
             closing: false,
             registrations: Vec::new(),
+            fixed: Vec::new(),
         })
     }
 

@@ -115,6 +115,7 @@ impl Frontend {
             resume_index: self.index,
             loaded: self.loaded,
             host: None,
+            knows_hosts: true,
         })
     }
 
@@ -261,6 +262,7 @@ impl Frontend {
             acked_index: self.index,
             closing: false,
             registrations: Vec::new(),
+            fixed: Vec::new(),
         };
         change(&mut batch);
         let batch = Arc::new(batch);

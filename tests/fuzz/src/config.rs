@@ -124,6 +124,7 @@ fn serve(network: Network) {
             draining: false,
             reconfigure_secret: None,
             reconfigure_orders: 0,
+            hosts_follow: false,
         }),
         &mut sink,
     );
@@ -132,6 +133,7 @@ fn serve(network: Network) {
         ranges: Vec::new(),
         registrations: Vec::new(),
         done: Some(LogIndex(1)),
+        ..Default::default()
     };
     engine.apply(now, FromStore::Load(done), &mut sink);
     engine.drain(now, &mut to_store);

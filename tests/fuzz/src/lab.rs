@@ -360,6 +360,7 @@ impl Lab {
             ranges: Vec::new(),
             registrations: Vec::new(),
             done,
+            ..Default::default()
         }));
     }
 
@@ -410,6 +411,7 @@ impl Lab {
             draining: false,
             reconfigure_secret: None,
             reconfigure_orders: 0,
+            hosts_follow: false,
         };
         self.apply(FromStore::Welcome(welcome));
     }

@@ -197,6 +197,7 @@ pub(crate) fn written(which: u8) -> v1::Network {
                 name: "one".into(),
                 duid: crate::message::CLIENTS[0].to_vec(),
                 options: options(&[(23, octets("2001:db8::1"))], true),
+                ..Default::default()
             }];
         }
         18 => {

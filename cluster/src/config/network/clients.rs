@@ -88,7 +88,7 @@ impl NetworkReader {
         table.done();
         self.hosts.push(places);
         let duid = duid.map(|duid| duid.value).unwrap_or_default();
-        self.wire.hosts.push(v1::Host { name, duid, options });
+        self.wire.hosts.push(v1::Host { name, duid, options, ..Default::default() });
     }
 }
 

@@ -5,10 +5,11 @@
 //! A Reply that has to wait for the commit is held.
 
 use super::claim::{Claimed, LinkAndServer};
-use super::classes::{Classes, Sender, lifetimes_of};
+use super::classes::{Admitted, Sender, lifetimes_of};
 use super::context::Context;
 use super::desk::{Desk, Handled, Occasion};
 use super::held::ReplyTerms;
+use super::options::OptionSet;
 use super::parked::Waiting;
 use super::plan::{IaAnswer, Plan};
 use super::turn::other_servers;
@@ -37,7 +38,7 @@ const LEFT_RENEWS_MS: u32 = 20_000;
 #[derive(Clone, Copy)]
 struct Question<'a, 'm> {
     sender: Sender<'a, 'm>,
-    classes: &'a Classes,
+    admitted: &'a Admitted,
     temporary: &'a [TemporaryIa<'m>],
     occasion: Occasion<'a>,
 }
@@ -48,11 +49,11 @@ impl<S: ReplySink> Desk<'_, S> {
         &mut self,
         claimed: Claimed<'_>,
         sender: Sender<'_, '_>,
-        classes: &Classes,
+        admitted: &Admitted,
         occasion: Occasion<'_>,
     ) -> Result<Handled, Discard> {
         let Claimed { at, key, cause, went_unanswered } = claimed;
-        let mut outcome = self.reply(at, sender, classes, cause, occasion);
+        let mut outcome = self.reply(at, sender, admitted, cause, occasion);
         let is_kept = match (outcome, sender.message.client_id) {
             // The message was parked for the same before. The caller parks it again with its first arrival time, so
             // that it does not wait longer in all.
@@ -85,10 +86,10 @@ impl<S: ReplySink> Desk<'_, S> {
         // If there is no room to park it, the client is told what can be said now.
         match outcome {
             Err(Discard::AdoptionPending) => {
-                outcome = self.reply(at, sender, classes, cause, Occasion::Undecided);
+                outcome = self.reply(at, sender, admitted, cause, Occasion::Undecided);
             }
             Err(Discard::RangePending) => {
-                outcome = self.reply(at, sender, classes, cause, Occasion::NoRange { is_decided: true });
+                outcome = self.reply(at, sender, admitted, cause, Occasion::NoRange { is_decided: true });
             }
             _ => {}
         }
@@ -106,14 +107,14 @@ impl<S: ReplySink> Desk<'_, S> {
         &mut self,
         at: LinkAndServer<'_>,
         sender: Sender<'_, '_>,
-        classes: &Classes,
+        admitted: &Admitted,
         cause: Option<Cause>,
         occasion: Occasion<'_>,
     ) -> Result<Handled, Discard> {
         let Sender { message, relay, packet } = sender;
         let obeys_rfc_8415 = at.topology.network().legacy;
         let temporary = if obeys_rfc_8415 { legacy::temporary_ias(message)? } else { SmallVec::new() };
-        let question = Question { sender, classes, temporary: &temporary, occasion };
+        let question = Question { sender, admitted, temporary: &temporary, occasion };
         let mut cx = self.context(at, question);
         let records = message.kind == MessageKind::Request || message.rapid_commit;
         if records && !reply::has_room(&cx, packet.bytes.len(), self.replies.begin()) {
@@ -149,7 +150,9 @@ impl<S: ReplySink> Desk<'_, S> {
             self.leases.note_refused(cx.ia_ref(ia));
         }
         let pools = || pools_with_leases(&cx, self.leases, &plan);
-        let options = at.topology.options.of(at.link, classes, cx.duid, pools);
+        let of_host =
+            cx.host.map(|host| &host.settings().options).filter(|own| !own.is_empty()).map(OptionSet::of);
+        let options = at.topology.options.of(at.link, &admitted.classes, of_host.as_ref(), pools);
         let out = self.replies.begin();
         let written = reply::write_what_fits(&mut plan, &cx, &options, out);
         let left_out = written.map_err(|_| Discard::ReplyTooLong)?;
@@ -230,7 +233,7 @@ impl<S: ReplySink> Desk<'_, S> {
 
     #[inline]
     fn context<'a, 'm>(&self, at: LinkAndServer<'a>, question: Question<'a, 'm>) -> Context<'a, 'm> {
-        let Question { sender: Sender { message, relay, packet }, classes, temporary, occasion } = question;
+        let Question { sender: Sender { message, relay, packet }, admitted, temporary, occasion } = question;
         let duid = message.client_id.unwrap_or_default();
         let link = at.topology.link(at.link);
         Context {
@@ -244,8 +247,9 @@ impl<S: ReplySink> Desk<'_, S> {
             pools: at
                 .topology
                 .pools(at.link, at.server)
-                .open_to(classes, || message.oro.contains(opt::PD_EXCLUDE)),
-            lifetimes: lifetimes_of(at.topology.network(), classes),
+                .open_to(&admitted.classes, || message.oro.contains(opt::PD_EXCLUDE)),
+            lifetimes: lifetimes_of(at.topology.network(), admitted),
+            host: admitted.host.as_deref(),
             sole_server: at.topology.relationships_on(at.link) == 1,
             duid,
             client_hash: self.leases.client_hash(link.id, duid),
@@ -272,13 +276,13 @@ impl<S: ReplySink> Desk<'_, S> {
 /// (`turn`). A client that is told that there is nothing may give up before.
 #[cold]
 fn may_be_served_elsewhere(at: LinkAndServer<'_>, question: Question<'_, '_>) -> bool {
-    let Question { sender: Sender { message, .. }, classes, .. } = question;
+    let Question { sender: Sender { message, .. }, admitted, .. } = question;
     let topology = at.topology;
     let servers =
         (0..topology.relationships_on(at.link)).filter_map(|n| topology.relationship_on(at.link, n));
     let has_pools = |server| {
         let pools = topology.pools(at.link, server);
-        let open = pools.open_to(classes, || message.oro.contains(opt::PD_EXCLUDE));
+        let open = pools.open_to(&admitted.classes, || message.oro.contains(opt::PD_EXCLUDE));
         message.ias.iter().any(|ia| !open.in_order(ia.kind, None, None).is_empty())
     };
     message.elapsed_ms() <= at.relationship().takeover_after_ms

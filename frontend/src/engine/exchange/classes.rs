@@ -8,12 +8,20 @@
 
 use crate::codec::{ClientMessage, RelayChain, RelayLevel};
 use crate::engine::Packet;
+use leasehold_proto::host::Host;
 use leasehold_proto::lifetimes::LifetimeWish;
 use leasehold_proto::network::{ClientField, ClientTest, Network};
 use smallvec::SmallVec;
+use std::sync::Arc;
 
 /// Positions of the classes to which a client belongs, in the order of the configuration.
 pub(super) type Classes = SmallVec<[usize; 4]>;
+
+/// What the configuration says of a client.
+pub(super) struct Admitted {
+    pub(super) host: Option<Arc<Host>>,
+    pub(super) classes: Classes,
+}
 
 /// What is known of the sender of a message.
 #[derive(Clone, Copy)]
@@ -26,8 +34,8 @@ pub(super) struct Sender<'a, 'm> {
 /// The classes of a configuration, indexed for the packet path.
 #[derive(Debug)]
 pub(in crate::engine) struct ClassIndex {
-    /// By position of the class: all tests that must hold, each with its values sorted.
-    tests: Vec<Vec<ClientTest>>,
+    /// By position of the class: its name and all tests that must hold, each with its values sorted.
+    tests: Vec<(String, Vec<ClientTest>)>,
 }
 
 impl ClassIndex {
@@ -38,16 +46,25 @@ impl ClassIndex {
             test.values.sort_unstable();
             test
         };
-        Self { tests: network.classes.iter().map(|class| class.tests.iter().map(sorted).collect()).collect() }
+        Self {
+            tests: network
+                .classes
+                .iter()
+                .map(|class| (class.name.clone(), class.tests.iter().map(sorted).collect()))
+                .collect(),
+        }
     }
 
     /// The classes of a client. A client without a Client ID has none: it gets only what every client gets (SV-351).
-    pub(super) fn of(&self, sender: Sender<'_, '_>) -> Classes {
+    pub(super) fn of(&self, sender: Sender<'_, '_>, host: Option<&Host>) -> Classes {
         if self.tests.is_empty() || sender.message.client_id.is_none() {
             return Classes::new();
         }
-        let is_member = |tests: &[ClientTest]| tests.iter().all(|test| passes(test, sender));
-        let members = self.tests.iter().enumerate().filter(|(_, tests)| is_member(tests));
+        let named = host.map_or(&[][..], |host| &host.settings().classes);
+        let is_member = |name, tests: &[ClientTest]| {
+            named.contains(name) || !tests.is_empty() && tests.iter().all(|test| passes(test, sender))
+        };
+        let members = self.tests.iter().enumerate().filter(|(_, (name, tests))| is_member(name, tests));
         members.map(|(at, _)| at).collect()
     }
 }
@@ -80,9 +97,9 @@ impl Audience {
     }
 }
 
-/// The lifetimes that these classes ask for. For each lifetime, the first class that sets it counts.
-pub(super) fn lifetimes_of(network: &Network, classes: &Classes) -> LifetimeWish {
-    let mut wish = LifetimeWish::default();
+/// The lifetimes that a host and its classes ask for. For each lifetime, the first that sets it counts.
+pub(super) fn lifetimes_of(network: &Network, Admitted { host, classes }: &Admitted) -> LifetimeWish {
+    let mut wish = host.as_ref().map(|host| host.settings().lifetimes).unwrap_or_default();
     for class in classes.iter().map(|at| &network.classes[*at].lifetimes) {
         wish.preferred = wish.preferred.or(class.preferred);
         wish.valid = wish.valid.or(class.valid);

@@ -13,6 +13,7 @@ use crate::codec::{
     ClientMessage, EncodeError, Ia, IaKind, IaLease, MessageKind, RelayChain, TemporaryIa, Writer,
 };
 use crate::engine::leases::{IaRef, Known, Leases, NoLease};
+use leasehold_proto::host::Host;
 use leasehold_proto::lease::{LeaseExtra, RelayData};
 use leasehold_proto::lifetimes::LifetimeWish;
 use leasehold_proto::network::{Link, Relationship};
@@ -46,7 +47,9 @@ pub(super) struct Context<'a, 'm> {
     pub(super) relationship: &'a Relationship,
     /// The pools from which this client may have new leases.
     pub(super) pools: OpenPools<'a>,
-    /// Lifetimes that the classes of this client ask for.
+    /// The host that this client is.
+    pub(super) host: Option<&'a Host>,
+    /// Lifetimes that its host and its classes ask for.
     pub(super) lifetimes: LifetimeWish,
     /// No other relationship serves this link. So a lease that this relationship does not know is known to none.
     pub(super) sole_server: bool,
@@ -135,12 +138,9 @@ impl<'a> Context<'a, '_> {
         self.relay?.link_level().map(|level| level.header.link_address.to_bits())
     }
 
-    /// Whether the configuration says that an address is wrong for this link: it lies outside all on-link prefixes.
-    /// Delegated prefixes are never wrong in this sense, and nothing is on a link without configured prefixes.
+    /// Whether the configuration says that an address is wrong for this link.
     pub(super) fn is_off_link(&self, prefix: Prefix) -> bool {
-        prefix.is_address()
-            && !self.link.prefixes.is_empty()
-            && !self.link.prefixes.iter().any(|on_link| on_link.contains(prefix))
+        self.link.is_off_link(prefix)
     }
 
     /// Whether a pool is reserved for classes to which this client does not belong. If the client has a lease from the

@@ -1,17 +1,17 @@
 //! Takes one message from its octets to its reply, in four steps. Each gives a value that the next ones need:
 //!
 //! 1. `locate`: the [`Location`], which names the client's link.
-//! 2. `admit`: the [`Speaker`] and its classes, if it may speak there.
+//! 2. `admit`: the [`Speaker`], its host and its classes, if it may speak there.
 //! 3. `claim`: the logical server, and why this frontend answers for it. There is none if the message is parked.
 //! 4. `answer`: what became of the message.
 //!
 //! Owns the order of these steps. Messages and Replies that wait are the business of `later`. Input: packets; output:
 //! replies in the sink and counts. Invariant: a message gets at most one answer.
 
-use super::classes::{Classes, Sender};
+use super::classes::{Admitted, Sender};
 use super::link::{LocalNetwork, Location};
 use super::turn::Speaker;
-use super::{Exchange, access, legacy, link, reply, traced};
+use super::{Exchange, access, host, legacy, link, reply, traced};
 use crate::codec::wire::msg;
 use crate::codec::{Discard, MessageKind, RelayChain, Writer, decode, validate, validate_sender};
 use crate::engine::counters::Counters;
@@ -130,9 +130,9 @@ impl<'e, S: ReplySink> Desk<'e, S> {
         validate_sender(message, relay.map_or(packet.source, RelayChain::client_address))?;
         let location = self.locate(sender, occasion)?;
         let speaker = Speaker::new(message, relay, packet, self.exchange.message_hash);
-        let classes = self.admit(location, sender, &speaker, occasion)?;
+        let admitted = self.admit(location, sender, &speaker, occasion)?;
         match self.claim(location, sender, &speaker, occasion)? {
-            Some(claimed) => self.answer(claimed, sender, &classes, occasion),
+            Some(claimed) => self.answer(claimed, sender, &admitted, occasion),
             None => Ok(Handled::Parked),
         }
     }
@@ -164,16 +164,20 @@ impl<'e, S: ReplySink> Desk<'e, S> {
     }
 
     /// Checks that the client is served on the link and has not sent too many messages (SEC-01, SEC-10). Returns its
-    /// classes.
+    /// host and classes.
     fn admit(
         &mut self,
         location: Location<'_>,
         sender: Sender<'_, '_>,
         speaker: &Speaker<'_>,
         occasion: Occasion<'_>,
-    ) -> Result<Classes, Discard> {
+    ) -> Result<Admitted, Discard> {
         let topology = location.topology;
-        let classes = topology.classes.of(sender);
+        let host = host::find(self.leases, location.link(), sender)?;
+        if let Some(host) = &host {
+            self.trace.note(|| format!("the client is host `{}`", host.name));
+        }
+        let classes = topology.classes.of(sender, host.as_deref());
         self.trace.tell(|event| traced::classes(event, topology.network(), &classes));
         access::check_client(topology, location.link, &classes, sender.message)?;
         if occasion == Occasion::Arrived {
@@ -187,7 +191,7 @@ impl<'e, S: ReplySink> Desk<'e, S> {
                 speaker.hash,
             )?;
         }
-        Ok(classes)
+        Ok(Admitted { host, classes })
     }
 
     /// A message to this machine's own address is dropped, or answered with UseMulticast (SV-134, SV-135). A client

@@ -107,14 +107,19 @@ pub(super) fn held<'k>(cx: &'k Context<'_, '_>, known: &'k [Known]) -> impl Iter
 }
 
 /// Whether the client holds this lease and may use it here. It may not if the address has become wrong for the link
-/// (SV-311, SV-332).
+/// (SV-311, SV-332), or was reserved (R10).
 pub(super) fn is_held(cx: &Context<'_, '_>, lease: &Known) -> bool {
-    lease.state == LeaseState::Active && cx.answers_for(lease) && !cx.is_off_link(lease.prefix)
+    lease.state == LeaseState::Active
+        && cx.answers_for(lease)
+        && !cx.is_off_link(lease.prefix)
+        && !lease.is_reserved
 }
 
 /// How many leases of a binding the client holds on record but cannot use here. New leases replace them.
 pub(super) fn gone(cx: &Context<'_, '_>, known: &[Known]) -> usize {
-    let is_gone = |lease: &&Known| lease.state == LeaseState::Active && cx.is_off_link(lease.prefix);
+    let is_gone = |lease: &&Known| {
+        lease.state == LeaseState::Active && (cx.is_off_link(lease.prefix) || lease.is_reserved)
+    };
     known.iter().filter(is_gone).count()
 }
 

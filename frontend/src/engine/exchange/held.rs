@@ -68,9 +68,11 @@ impl ReplyTerms {
     /// Whether all promised leases still belong to the client. The store may have refused one.
     pub(super) fn stands(&self, leases: &Leases) -> bool {
         self.promised.iter().all(|prefix| {
-            leases.holder_of(*prefix).is_some_and(|(binding, state)| {
-                state == LeaseState::Active && binding.duid.as_bytes() == self.client.as_slice()
-            })
+            // The store refuses no fixed lease.
+            leases.is_reserved(*prefix)
+                || leases.holder_of(*prefix).is_some_and(|(binding, state)| {
+                    state == LeaseState::Active && binding.duid.as_bytes() == self.client.as_slice()
+                })
         })
     }
 

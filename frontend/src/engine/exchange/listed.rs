@@ -9,6 +9,7 @@
 //! Source: RFC 9915 §18.3.4, §18.3.5.
 
 use super::context::{Context, names};
+use super::fixed::is_up_to_date;
 use super::giving::{extend_held, is_held};
 use super::plan::IaAnswer;
 use crate::codec::{Discard, Ia};
@@ -56,6 +57,9 @@ pub(super) fn judge(
     prefix: Prefix,
 ) -> ListedLease {
     let record = known.iter().find(|record| record.prefix == prefix);
+    if leases.is_reserved(prefix) {
+        return reserved(cx, leases, ia, record, prefix);
+    }
     if record.is_some_and(|record| !cx.answers_for_named(record)) {
         return OTHERS;
     }
@@ -81,8 +85,8 @@ pub(super) fn judge(
             // The lease belongs to another link. Clients can bring a prefix along from there.
             Some(pool) if pool.link != cx.link.id && leases.is_connected() => ListedLease::NotTheirs,
             Some(_) => OTHERS,
-            // While cut off, this frontend may not know yet that a pool has grown.
-            None if !leases.is_connected() => ListedLease::Doubtful(Discard::UnrecordedLease),
+            // While cut off, this frontend may not know yet that a pool has grown, or of a reservation.
+            None if !is_up_to_date(leases) => ListedLease::Doubtful(Discard::UnrecordedLease),
             None => ListedLease::InNoPool,
         };
     };
@@ -106,6 +110,26 @@ pub(super) fn judge(
         }
         // The record has ended. Another session may already know a new holder that this one does not know yet.
         _ => unrecorded(cx, leases, cx.ia_ref(ia), prefix),
+    }
+}
+
+/// Judges a reserved lease that this IA is not given as a fixed one (R10).
+fn reserved(
+    cx: &Context<'_, '_>,
+    leases: &Leases,
+    ia: &Ia<'_>,
+    record: Option<&Known>,
+    prefix: Prefix,
+) -> ListedLease {
+    let first = cx.message.ias_of(ia.kind).find(|ia| names(ia).any(|name| name == prefix));
+    let is_held =
+        |record: &Known| record.state == LeaseState::Active && leases.is_autonomous(cx.now, record.pool);
+    if first.is_some_and(|first| first.iaid != ia.iaid) {
+        ListedLease::OfAnotherIa
+    } else if is_up_to_date(leases) || record.is_some_and(is_held) {
+        ListedLease::NotTheirs
+    } else {
+        ListedLease::Doubtful(Discard::UnrecordedLease)
     }
 }
 

@@ -12,7 +12,7 @@ use crate::codec::{Oro, RawOption, RelayChain};
 use leasehold_proto::network::{Network, OptionValue, Options};
 use leasehold_proto::options::catalogue::{Form, by_code};
 use leasehold_proto::options::{enterprise_of, is_requestable};
-use leasehold_proto::words::{Duid, PoolId};
+use leasehold_proto::words::PoolId;
 use smallvec::SmallVec;
 use std::collections::BTreeMap;
 
@@ -112,7 +112,6 @@ pub(super) struct PlaceOptions {
     pools: BTreeMap<PoolId, PoolOptions>,
     /// By position of the class.
     classes: Vec<OptionSet>,
-    hosts: BTreeMap<Duid, OptionSet>,
 }
 
 impl PlaceOptions {
@@ -130,11 +129,6 @@ impl PlaceOptions {
         Self {
             pools: pools.collect(),
             classes: network.classes.iter().map(|class| OptionSet::of(&class.options)).collect(),
-            hosts: network
-                .hosts
-                .iter()
-                .map(|host| (host.duid.clone(), OptionSet::of(&host.options)))
-                .collect(),
             links,
         }
     }
@@ -146,17 +140,15 @@ impl PlaceOptions {
 
     /// The options of one client: of its host entry, its classes, the pools from which it has leases, and its link
     /// (OP-05). `pools` is called only if a pool has options.
-    pub(super) fn of(
-        &self,
+    pub(super) fn of<'s>(
+        &'s self,
         link: LinkAt,
         classes: &[usize],
-        duid: &[u8],
+        of_host: Option<&'s OptionSet>,
         pools: impl FnOnce() -> SmallVec<[PoolId; 4]>,
-    ) -> ApplicableOptions<'_> {
+    ) -> ApplicableOptions<'s> {
         let mut sets = ApplicableOptions::new();
-        if !self.hosts.is_empty()
-            && let Some(host) = self.hosts.get(duid)
-        {
+        if let Some(host) = of_host {
             sets.push(host);
         }
         for class in classes.iter().filter_map(|at| self.classes.get(*at)) {

@@ -196,6 +196,13 @@ impl Plan {
         !self.ias.is_empty() && !self.ias.iter().any(IaAnswer::has_live)
     }
 
+    /// Errors: one IA has to wait for the store. Then the whole message waits, since the client would take an IA that is
+    /// missing from the answer for refused.
+    pub(super) fn wait_for_store(&self) -> Result<(), Discard> {
+        let waits = self.ias.iter().any(|ia| ia.outcome == IaOutcome::LeftAlone(Discard::AdoptionPending));
+        if waits { Err(Discard::AdoptionPending) } else { Ok(()) }
+    }
+
     /// Leaves out the last half of the leases that the client is to drop or that run out, and then IAs without content.
     /// Returns false if there were no such leases.
     pub(super) fn halve_withdrawn(&mut self) -> bool {

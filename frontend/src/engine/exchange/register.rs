@@ -20,6 +20,7 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
     }
     let address = Prefix::address(told.address);
     if !cx.link.prefixes.iter().any(|on_link| on_link.contains(address))
+        && !cx.host.is_some_and(|host| host.fixed.iter().any(|fixed| fixed.contains(address)))
         && !leases.is_in_prefix_of(cx.link.id, cx.duid, told.address)
     {
         leases.note_registration(RegistrationFate::OffLink, told.address, cx.link.id);

@@ -8,18 +8,20 @@
 
 use super::context::{Context, Prefixes, all_named, named};
 use super::exclude;
+use super::fixed;
 use super::giving::known_leases;
 use super::plan::{IaAnswer, Plan, Status};
 use crate::codec::{Discard, Ia, IaKind, IaLease};
 use crate::engine::leases::Leases;
-use leasehold_proto::lease::LeaseState;
+use leasehold_proto::lease::{LeaseState, UpdateKind};
 
 /// Plans the answer to a Release and marks what is released.
 pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, Discard> {
     let mut plan = Plan { status: Some(Status::SUCCESS), ..Plan::reply() };
     for ia in &cx.message.ias {
         let bound = bound_leases(cx, leases, ia);
-        if bound.is_empty() || excludes_another(cx, ia) {
+        let has_fixed = !excludes_another(cx, ia) && fixed::end(cx, leases, ia, UpdateKind::Release);
+        if bound.is_empty() && !has_fixed || excludes_another(cx, ia) {
             plan.ias.push(IaAnswer::with_status(ia, Status::NO_BINDING));
             continue;
         }

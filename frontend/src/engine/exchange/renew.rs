@@ -7,6 +7,7 @@
 //! working site (PD-06, RFC 8168 §3.5). Source: RFC 9915 §18.3.4.
 
 use super::context::{Context, Prefixes, all_named};
+use super::fixed::{self, Giving};
 use super::giving::{
     Wishes, adopt, extend_held, extended, gone, held, is_held, known_leases, leave_alone, look_once, refuse,
 };
@@ -37,10 +38,7 @@ pub(super) fn extend_all(
 ) -> Result<Plan, Discard> {
     let mut plan = Plan::reply();
     plan.ias.extend(cx.message.ias.iter().map(|ia| extend_ia(cx, leases, ia, policy)));
-    let waits = plan.ias.iter().any(|ia| ia.outcome == IaOutcome::LeftAlone(Discard::AdoptionPending));
-    if waits {
-        return Err(Discard::AdoptionPending);
-    }
+    plan.wait_for_store()?;
     plan.withdraw_what_ends();
     Ok(plan)
 }
@@ -77,6 +75,9 @@ pub(super) enum WhenUnknown {
 
 /// Extends, withdraws and gives leases of one IA.
 fn extend_ia(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, policy: RenewPolicy) -> IaAnswer {
+    if let Some(answer) = fixed::answer(cx, leases, ia, Giving::Promise) {
+        return answer;
+    }
     let ia_ref = cx.ia_ref(ia);
     let listed = all_named(ia);
     let known = known_leases(leases, ia_ref);

@@ -195,6 +195,9 @@ fn write_options(
         send(opt::ADDR_REG_ENABLE, &[])?;
     }
     each_chosen(options, cx.message.oro, &mut send)?;
+    if let Some(name) = super::host::fqdn_option(cx) {
+        send(opt::CLIENT_FQDN, &name)?;
+    }
     if cx.relay.is_some() {
         for (code, data) in supplied_by_relays(cx, options) {
             send(code, data)?;

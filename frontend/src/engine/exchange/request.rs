@@ -5,11 +5,12 @@
 //! one (SV-315). Source: RFC 9915 §18.3.2; RFC 8168 §3.2.
 
 use super::context::{Context, Prefixes, length_hint, names};
+use super::fixed::{self, Giving};
 use super::giving::{
     Wishes, adopt, extend_held, extended, gone, is_held, known_leases, leave_alone, look_once, refuse,
     rest_of,
 };
-use super::plan::{IaAnswer, IaOutcome, Line, Plan, Status};
+use super::plan::{IaAnswer, Line, Plan, Status};
 use crate::codec::{Discard, Ia, IaKind, MessageKind};
 use crate::engine::leases::{Given, Known, Leases, NoLease};
 use leasehold_proto::words::Prefix;
@@ -26,14 +27,10 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
         plan.ias.push(if off_link {
             IaAnswer::with_status(ia, Status::NOT_ON_LINK)
         } else {
-            assign(cx, leases, ia)
+            fixed::answer(cx, leases, ia, Giving::Promise).unwrap_or_else(|| assign(cx, leases, ia))
         });
     }
-    // If one IA has to wait for the store, the whole message waits: the client would take an IA that is missing from
-    // the Reply for refused.
-    if plan.ias.iter().any(|ia| ia.outcome == IaOutcome::LeftAlone(Discard::AdoptionPending)) {
-        return Err(Discard::AdoptionPending);
-    }
+    plan.wait_for_store()?;
     plan.settle()?;
     Ok(plan)
 }

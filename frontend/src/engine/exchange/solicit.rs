@@ -5,6 +5,7 @@
 //! that does not fit is ignored. Source: RFC 9915 §18.3.1, §18.3.9.
 
 use super::context::{Context, Prefixes};
+use super::fixed::{self, Giving};
 use super::giving::{Wishes, extended, look_once, rest_of};
 use super::plan::{IaAnswer, Plan};
 use super::request::{self, Holdings};
@@ -27,6 +28,10 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
     let mut offered = Prefixes::new();
     let mut new = 0;
     for ia in &cx.message.ias {
+        if let Some(answer) = fixed::answer(cx, leases, ia, Giving::Offer) {
+            plan.ias.push(answer);
+            continue;
+        }
         let is_new = Cell::new(false);
         let answer = offer(cx, leases, ia, |wanted, scope| {
             let wanted = Wanted {
@@ -43,6 +48,7 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
         offered.extend(answer.lines.iter().map(|line| line.prefix));
         plan.ias.push(answer);
     }
+    plan.wait_for_store()?;
     plan.settle()?;
     Ok(plan)
 }

@@ -91,6 +91,11 @@ pub(super) fn choose_server(
     Err(Discard::NotOurs)
 }
 
+/// The relationship that answers the first Solicit of a client.
+pub(super) fn first_server(topology: &Topology, link: LinkAt, client: &[u8]) -> Option<RelationshipAt> {
+    topology.relationship_on(link, spread(client, topology.relationships_on(link)))
+}
+
 /// The other relationships of this frontend on a link, in the order in which they serve this client.
 pub(super) fn other_servers(
     topology: &Topology,

@@ -4,6 +4,7 @@
 
 use super::Leases;
 use super::records::Record;
+use leasehold_proto::host::Reservation;
 use leasehold_proto::lease::{LeaseExtra, LeaseState, RelayData};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::words::{BindingKey, Epoch, PoolId, Prefix};
@@ -13,7 +14,7 @@ use leasehold_proto::words::{BindingKey, Epoch, PoolId, Prefix};
 pub struct Acceptor<'a> {
     /// What is leased.
     pub prefix: Prefix,
-    /// The pool generation of the lease.
+    /// The pool generation of the lease; 0 for a fixed lease.
     pub pool: PoolId,
     /// The binding that holds the lease.
     pub binding: &'a BindingKey,
@@ -34,15 +35,18 @@ impl Leases {
         self.session.epoch()
     }
 
-    /// One above the highest number of a record, for [`Leases::acceptor_at`].
+    /// One above the highest number of a record, for [`Leases::acceptor_at`]. Fixed leases come last.
     #[must_use]
     pub fn records_end(&self) -> u32 {
-        self.records.end()
+        self.records.end() + self.records.reservations.end()
     }
 
     /// The record with this number, if its client can be sent a Reconfigure.
     #[must_use]
     pub fn acceptor_at(&self, at: u32) -> Option<Acceptor<'_>> {
+        if let Some(at) = at.checked_sub(self.records.end()) {
+            return fixed_acceptor(self.records.reservations.at(at)?);
+        }
         let record: &Record = self.records.get(at)?;
         let extra = record.extra().map(AsRef::as_ref).filter(|extra| extra.reconfigure)?;
         if record.state() != LeaseState::Active {
@@ -61,13 +65,14 @@ impl Leases {
     /// As [`Leases::acceptor_at`], for a lease by its address or prefix.
     #[must_use]
     pub fn acceptor(&self, prefix: Prefix) -> Option<Acceptor<'_>> {
-        self.acceptor_at(self.records.find(prefix)?)
+        let fixed = self.records.reservations.get(prefix).and_then(fixed_acceptor);
+        fixed.or_else(|| self.acceptor_at(self.records.find(prefix)?))
     }
 
     /// The rare fields of a lease, if it has any.
     #[must_use]
     pub fn extra_of(&self, prefix: Prefix) -> Option<&LeaseExtra> {
-        self.records.of(prefix)?.extra().map(AsRef::as_ref)
+        self.extra_of_fixed(prefix).or_else(|| self.records.of(prefix)?.extra().map(AsRef::as_ref))
     }
 
     /// Whether this process is to send Reconfigures: it knows all leases, and no newer session of its frontend sends
@@ -76,4 +81,17 @@ impl Leases {
     pub fn asks_clients(&self) -> bool {
         self.is_loaded() && self.session.may_ask_clients()
     }
+}
+
+fn fixed_acceptor(reservation: &Reservation) -> Option<Acceptor<'_>> {
+    let lease = reservation.lease.as_deref().filter(|lease| lease.state == LeaseState::Active)?;
+    let relay = lease.extra.as_deref().filter(|extra| extra.reconfigure)?.relay.as_ref()?;
+    Some(Acceptor {
+        prefix: lease.prefix,
+        pool: lease.pool,
+        binding: &lease.binding,
+        relay,
+        contact: lease.client_last_contact,
+        is_untold: false,
+    })
 }

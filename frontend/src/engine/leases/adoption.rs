@@ -164,7 +164,7 @@ impl Leases {
         let may_be_promised = matches!(self.owner_of(prefix), Owner::Closed | Owner::Partner(_))
             && self.records.of(prefix).is_none();
         let may_ask = may_be_promised || self.has_ended(ia, prefix) || is_off(Mechanism::AdoptionConditions);
-        if !may_ask || !self.is_autonomous(now, pool.id) {
+        if !may_ask || self.is_reserved(prefix) || !self.is_autonomous(now, pool.id) {
             return None;
         }
         // What the store was asked for just now is not on record yet.

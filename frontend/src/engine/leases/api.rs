@@ -50,6 +50,8 @@ pub struct Known {
     pub valid: Lifetime,
     /// Up to when the store has acknowledged the lease.
     pub acked_until: ClusterTime,
+    /// It has been reserved for a host since it was given, so it is not extended (R10). Set by `leases_of` alone.
+    pub is_reserved: bool,
 }
 
 /// What is wanted for an IA that gets a new lease.

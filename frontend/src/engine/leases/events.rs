@@ -70,6 +70,10 @@ impl Leases {
                 StoreEvent::Superseded { at, .. } => self.superseded(*at, news),
                 StoreEvent::GiveBack { pool, ranges } => self.ranges.wish_back(now, *pool, *ranges),
                 StoreEvent::Registration(word) => self.take_registration(word),
+                StoreEvent::Host(event) => {
+                    is_waited_for = true;
+                    self.take_host_event(event, news);
+                }
                 StoreEvent::Draining { on } => {
                     self.set_draining(*on);
                     news.push(News::Draining { on: *on });
@@ -108,6 +112,7 @@ impl Leases {
         let relationships_before = self.network.own_relationships();
         let pools_before = self.pool_shapes();
         self.network.set(Arc::clone(network), &self.frontend);
+        self.fixed.configure(network);
         self.records.count_ports(self.network.all_limits());
         self.ranges.configure(self.network.pools_with_reserved(), self.session.epoch(), self.is_loaded());
         if !self.is_loaded() {

@@ -56,6 +56,12 @@ impl Load {
 
 impl Leases {
     pub(super) fn take_chunk(&mut self, now: LocalTime, chunk: &LoadChunk, news: &mut Vec<News>) {
+        for event in &chunk.hosts {
+            self.take_host_event(event, news);
+        }
+        if chunk.hosts_done {
+            self.hosts_loaded();
+        }
         for lease in &chunk.leases {
             self.take_lease(lease);
         }

@@ -11,6 +11,7 @@ mod adoption;
 mod api;
 mod bounds;
 mod events;
+mod fixed;
 mod fullness;
 mod heirs;
 mod inquiry;
@@ -36,6 +37,7 @@ mod tests;
 pub use acceptors::Acceptor;
 pub use api::{Given, IaRef, Known, LimitCorrection, News, NoLease, NoRegistration, Owner, Wanted};
 pub use bounds::{ClientAtLimit, CrowdedLink};
+pub use fixed::NoFixed;
 pub use fullness::Fullness;
 pub use noted::{RegistrationFate, RegistrationNote};
 pub(super) use own_network::PoolIndex;
@@ -53,7 +55,6 @@ use leasehold_proto::pool::Pool;
 use leasehold_proto::session::HostProof;
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::words::{BindingKey, FrontendId, LinkId, LogIndex, PoolId, Prefix};
-use records::Record;
 use smallvec::SmallVec;
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -71,6 +72,7 @@ pub struct Leases {
     session: session::Session,
     dirty: session::DirtyQueue,
     ranges: ranges::Ranges,
+    fixed: fixed::Fixed,
     load: load::Load,
     lookups: lookup::Lookups,
     adoptions: adoption::Adoptions,
@@ -103,6 +105,7 @@ impl Leases {
             session: session::Session::default(),
             dirty: session::DirtyQueue::default(),
             ranges: ranges::Ranges::default(),
+            fixed: fixed::Fixed::default(),
             load: load::Load::default(),
             lookups: lookup::Lookups::default(),
             adoptions: adoption::Adoptions::default(),
@@ -182,7 +185,10 @@ impl Leases {
     pub fn leases_of(&self, ia: IaRef<'_>, out: &mut SmallVec<[Known; 2]>) {
         out.clear();
         let (held, free) = self.records.held_and_free(ia);
-        out.extend(held.chain(free).map(Record::known));
+        out.extend(
+            held.chain(free)
+                .map(|record| Known { is_reserved: self.is_reserved(record.prefix()), ..record.known() }),
+        );
         out.sort_unstable_by_key(|known| known.prefix);
     }
 

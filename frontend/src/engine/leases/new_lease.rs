@@ -45,7 +45,7 @@ impl Leases {
             return Err(NoLease::TooMany);
         }
         let ask = Ask { now, ia, wanted };
-        if !self.session.may_give() || self.awaits(ask) {
+        if !self.session.may_give() || !self.knows_reservations() || self.awaits(ask) {
             return Err(NoLease::NotNow);
         }
         let found = self.hinted(ask).or_else(|| {

@@ -227,7 +227,7 @@ impl Leases {
         prefix: Prefix,
         lifetimes: LifetimeWish,
     ) -> Option<(u32, PoolId, Promise)> {
-        if !self.may_extend(now) {
+        if !self.may_extend(now) || self.is_reserved(prefix) {
             return None;
         }
         let at = self.records.find(prefix).filter(|at| self.records.belongs(*at, ia))?;

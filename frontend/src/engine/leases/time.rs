@@ -79,6 +79,11 @@ impl SessionTime {
         (self.proof, self.extended_from, self.batch_begun) = (None, None, None);
     }
 
+    /// When the last batch was first sent with which the store extended the session.
+    pub(super) fn extended_from(&self) -> Option<LocalTime> {
+        self.extended_from
+    }
+
     /// Ends autonomy until the store extends the session again.
     pub(super) fn end_autonomy(&mut self) {
         self.extended_from = None;

@@ -170,6 +170,7 @@ impl Ledger {
                             ranges: vec![],
                             registrations: vec![],
                             done,
+                            ..Default::default()
                         }))
                         .await;
                     }
@@ -212,6 +213,7 @@ impl Ledger {
             draining: false,
             reconfigure_secret: None,
             reconfigure_orders: 0,
+            hosts_follow: false,
         })
     }
 

@@ -18,6 +18,7 @@ fn batch(sequence: u64) -> ToStore {
         acked_index: LogIndex(0),
         closing: false,
         registrations: Vec::new(),
+        fixed: Vec::new(),
     }))
 }
 

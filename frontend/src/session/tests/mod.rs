@@ -86,6 +86,7 @@ fn hello() -> ToStore {
         resume_index: LogIndex(0),
         loaded: false,
         host: None,
+        knows_hosts: true,
     })
 }
 
@@ -100,6 +101,7 @@ fn welcome(epoch: u64) -> FromStore {
         draining: false,
         reconfigure_secret: None,
         reconfigure_orders: 0,
+        hosts_follow: false,
     })
 }
 

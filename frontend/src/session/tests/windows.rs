@@ -53,7 +53,13 @@ async fn a_load_over_a_long_way_does_not_wait_for_word_from_here() {
     };
     let ranges: Vec<_> = (0..RANGES).map(range).collect();
     let message_len = ranges.len() * RANGE_LEN;
-    let chunk = FromStore::Load(LoadChunk { leases: vec![], ranges, registrations: vec![], done: None });
+    let chunk = FromStore::Load(LoadChunk {
+        leases: vec![],
+        ranges,
+        registrations: vec![],
+        done: None,
+        ..Default::default()
+    });
     for _ in 0..ON_THE_WAY / message_len {
         call.say(chunk.clone()).await;
         assert!(kept.message().await == chunk);

@@ -1,13 +1,12 @@
-//! Rules for classes, hosts, and the selectors by which relays choose a link.
+//! Rules for classes, and the selectors by which relays choose a link.
 
 use super::options::options;
 use super::{Checker, Item, check_name};
 use crate::convert;
 use crate::lifetimes::LifetimeWish;
-use crate::network::{Class, ClientField, ClientTest, Host, LinkSelector};
+use crate::network::{Class, ClientField, ClientTest, LinkSelector};
 use crate::time::Lifetime;
 use crate::v1;
-use crate::words::Duid;
 use std::collections::BTreeSet;
 
 /// The largest number of classes. Why 1024: every class is tested for every message.
@@ -26,9 +25,6 @@ pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
             break;
         }
         check_name(c, item, &class.name, &mut names);
-        if class.tests.is_empty() {
-            c.fail(item, "name", "has no test: say by what a client of this class is known, as vendor_class");
-        }
         for (n, raw) in class.tests.iter().enumerate().take(TESTS_MAX + 1) {
             if class.tests[..n].iter().any(|other| other.field == raw.field) {
                 c.fail(item, "name", "tests one field twice, which files cannot say: make it one test");
@@ -41,27 +37,6 @@ pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
         let wish = |secs: u32| (secs != 0).then(|| Lifetime::from_wire(secs));
         let lifetimes = LifetimeWish { preferred: wish(said.preferred_secs), valid: wish(said.valid_secs) };
         out.push(Class { name: class.name.clone(), tests, options, lifetimes, drop: class.drop });
-    }
-    out
-}
-
-/// Checks the hosts.
-pub(super) fn check_hosts(c: &mut Checker, wire: &v1::Network) -> Vec<Host> {
-    let (mut names, mut duids) = (BTreeSet::new(), BTreeSet::new());
-    let mut out = Vec::new();
-    for (i, host) in wire.hosts.iter().enumerate() {
-        let item = Item::Host(i);
-        check_name(c, item, &host.name, &mut names);
-        let options = options(c, item, host.options.as_ref());
-        match Duid::new(&host.duid) {
-            Ok(duid) => {
-                if !duids.insert(duid.clone()) {
-                    c.fail(item, "duid", format!("`{duid}` is that of another host: merge the two"));
-                }
-                out.push(Host { name: host.name.clone(), duid, options });
-            }
-            Err(error) => c.fail(item, "duid", error.to_string()),
-        }
     }
     out
 }

@@ -2,6 +2,7 @@
 
 mod acceptance;
 mod clients;
+pub(super) mod hosts;
 mod lifetimes;
 mod links;
 mod options;
@@ -13,6 +14,7 @@ mod relationships;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use options::values as option_values;
 pub(super) use options_since::warnings;
 pub(super) use pools::MCLT_SECS_MAX;
 pub use pools::stored_pool;
@@ -143,7 +145,6 @@ pub(super) fn check(wire: &v1::Network) -> Result<Network, Vec<NetworkError>> {
         }
     }
     let classes = clients::check_classes(&mut c, wire);
-    let hosts = clients::check_hosts(&mut c, wire);
     let links = links::check_links(&mut c, wire);
     let (relationships, owner) = relationships::check_relationships(&mut c, wire);
     let auto = super::auto::check(wire, &mut |error| c.errors.push(error));
@@ -174,29 +175,28 @@ pub(super) fn check(wire: &v1::Network) -> Result<Network, Vec<NetworkError>> {
     if timing.rho_ppm > 100_000 {
         c.fail(Item::Global, "rho_ppm", "a clock that is off by more than 10 % cannot be worked with");
     }
-    if c.errors.is_empty() {
-        let pools: Vec<_> = pools.into_iter().map(|(_, p)| p).collect();
-        let places = Places::new(&links, &pools, &relationships);
-        Ok(Network {
-            places,
-            version: wire.version,
-            links,
-            pools,
-            relationships,
-            options,
-            classes,
-            hosts,
-            relays,
-            relay_supplied,
-            legacy: wire.legacy,
-            answer_octets,
-            timing,
-            auto,
-            wire: wire.clone(),
-        })
-    } else {
-        Err(c.errors)
-    }
+    let pools: Vec<_> = pools.into_iter().map(|(_, p)| p).collect();
+    let places = Places::new(&links, &pools, &relationships);
+    let mut network = Network {
+        places,
+        version: wire.version,
+        links,
+        pools,
+        relationships,
+        options,
+        classes,
+        hosts: Vec::new(),
+        relays,
+        relay_supplied,
+        legacy: wire.legacy,
+        answer_octets,
+        timing,
+        auto,
+        wire: wire.clone(),
+    };
+    network.hosts = hosts::check_all(&mut c, &network);
+    network.places.add_hosts(&network.hosts);
+    if c.errors.is_empty() { Ok(network) } else { Err(c.errors) }
 }
 
 /// Checks a configuration that somebody wants to put in force. Finds everything that [`check`] finds, and also what is

@@ -52,7 +52,7 @@ fn check_place(c: &mut Checker, (item, i): (Item, usize), before: &Options, valu
 }
 
 /// The options of one place, as the store has stored them.
-pub(super) fn values(raw: Option<&v1::DhcpOptions>) -> Options {
+pub(crate) fn values(raw: Option<&v1::DhcpOptions>) -> Options {
     raw.map(|raw| raw.options.as_slice()).unwrap_or_default().iter().filter_map(value).collect()
 }
 

@@ -244,6 +244,7 @@ fn a_session_that_never_loaded_cannot_resume_its_stream() {
         resume_index: LogIndex(3),
         loaded: false,
         host: None,
+        knows_hosts: true,
     };
     w.say(id(2), ToStore::Hello(hello));
     let welcome = w.welcome(id(2));

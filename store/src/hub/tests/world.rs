@@ -197,6 +197,7 @@ impl World {
                 resume_index,
                 loaded: resume.is_some(),
                 host: None,
+                knows_hosts: true,
             }),
         );
     }
@@ -336,6 +337,7 @@ impl World {
             acked_index: LogIndex(0),
             closing: false,
             registrations: Vec::new(),
+            fixed: Vec::new(),
         };
         change(&mut batch);
         self.say(id, ToStore::Batch(Arc::new(batch)));

@@ -42,6 +42,10 @@ impl Machine {
     ) -> Result<(), UpdateRefusal> {
         match record {
             _ if is_off(Mechanism::AdoptionConditions) => {}
+            // It may be a fixed lease, which the asking frontend has not read of.
+            _ if self.reservations_at(update.prefix).next().is_some() => {
+                return Err(UpdateRefusal::NotAdopted);
+            }
             // An address that is free again is not adopted. The owner of its range may have given it to another client
             // since, and not told the store yet.
             Some(record) if self.is_same_holding(record, update) && record.state != LeaseState::Free => {
@@ -73,6 +77,9 @@ impl Machine {
         let Some(pool) = self.pools.get(&inquiry.pool).filter(|p| p.offers(inquiry.prefix)) else {
             return Promiser::Unknown;
         };
+        if self.reservations_at(inquiry.prefix).next().is_some() {
+            return Promiser::Unknown;
+        }
         if let Some(lease) = self.leases.get(&inquiry.prefix).filter(|l| l.state != LeaseState::Free) {
             // Until this lease is free, nobody else is given the address (R2).
             let is_theirs = lease.binding == inquiry.binding;

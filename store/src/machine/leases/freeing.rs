@@ -63,6 +63,13 @@ impl Machine {
             .max()
     }
 
+    /// When a lease is free that nobody extends from now on, if present sessions acknowledge its end.
+    pub(in crate::machine) fn free_at_latest(&self, lease: &Lease) -> ClusterTime {
+        let ends = if lease.state.awaits_freeing() { self.time } else { self.lease_moment(lease.prefix) };
+        let ended = Lease { version: self.applied, ..lease.clone() };
+        self.held_back_until(&ended).map_or(ends, |held| held.max(ends))
+    }
+
     /// The moment for the reminder of an ended lease. Never, if only acknowledgements have to come.
     pub(in crate::machine) fn free_moment(&self, prefix: Prefix) -> ClusterTime {
         self.leases

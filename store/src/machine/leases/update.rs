@@ -130,7 +130,8 @@ impl Machine {
         home: Home,
         out: &mut Applied,
     ) -> Result<(), UpdateRefusal> {
-        if !self.owns_range(epoch, update) && !is_off(Mechanism::StoreFence) {
+        let is_granted = self.owns_range(epoch, update) && !self.reservations.bars(update.prefix);
+        if !is_granted && !is_off(Mechanism::StoreFence) {
             return Err(UpdateRefusal::NotGranted);
         }
         let lease = self.fresh_lease(epoch, update, home);

@@ -91,13 +91,17 @@ impl Machine {
             let spans = pool.spans_unread();
             dead_at(extended_at, self.time + spans.autonomy, acked_until, spans.mclt, &self.timing())
         });
-        dead.max().unwrap_or(self.time)
+        dead.max().unwrap_or(self.time).max(self.all_fixed_over_from_now())
     }
 
     /// When the last lease on record expires. One without end needs no guard.
     fn told_promises_over(&self) -> ClusterTime {
-        let ends =
-            self.leases.values().map(|lease| expires_at(lease.valid_until, lease.valid, &self.timing()));
+        let fixed = self.reservations_above(None).filter_map(|reservation| reservation.lease.as_ref());
+        let ends = self
+            .leases
+            .values()
+            .chain(fixed)
+            .map(|lease| expires_at(lease.valid_until, lease.valid, &self.timing()));
         ends.filter(|end| *end < ClusterTime::NEVER).max().unwrap_or(self.time)
     }
 }

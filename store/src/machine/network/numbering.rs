@@ -62,10 +62,11 @@ impl Machine {
         // The members decide which sessions could have extended a lease.
         self.look_again_everywhere();
         let network = Arc::new(numbered);
-        self.network = Some(Arc::clone(&network));
+        let old = self.network.replace(Arc::clone(&network));
         self.close_registrations();
         self.touch(RowKey::Network);
-        out.tell(Audience::Everyone, StoreEvent::Network(network));
+        out.tell(Audience::Everyone, StoreEvent::Network(Arc::clone(&network)));
+        self.follow_hosts_of(old.as_deref(), &network, out);
         if moments_move {
             self.remind_anew();
         } else {
@@ -89,7 +90,7 @@ impl Machine {
         wire.links.iter_mut().for_each(|l| l.id = 0);
         wire.pools.iter_mut().for_each(|p| p.id = 0);
         wire.relationships.iter_mut().for_each(|r| r.id = 0);
-        Network::from_wire(&wire).map_err(invalid)?;
+        self.check_file_hosts(&Network::from_wire(&wire).map_err(invalid)?)?;
         let old = self.network.clone();
         for link in &mut wire.links {
             let kept =

@@ -46,7 +46,9 @@ impl Machine {
         Network::accept(&unnumbered).map_err(invalid)?;
         // The store gives the numbers itself, by the names of the items.
         clear_numbers(&mut concrete);
-        Network::from_wire(&concrete).map(drop).map_err(invalid)
+        let network = Network::from_wire(&concrete).map_err(invalid)?;
+        self.check_file_hosts(&network)?;
+        self.check_store_hosts(&network)
     }
 
     /// Stores the configuration as written, if it has other pools or relationships than the one in force.

@@ -125,14 +125,15 @@ impl Machine {
         self.is_held_by(former, pool, (first, last), budget)
     }
 
-    /// Whether there is a record of a lease in a slice. A slice that was never granted may have leases of pools that
-    /// are gone (`network/heirs`).
+    /// Whether there is a lease or a reservation in a slice. A slice that was never granted may have leases of pools
+    /// that are gone (`network/heirs`).
     pub(super) fn has_records(&self, pool: PoolId, slice: u64) -> bool {
         let bounds = self.pools.get(&pool).and_then(|p| p.offered_bounds(slice));
         // Records do not overlap, so only the last one that begins before the end can lie in the slice.
         bounds.is_none_or(|(first, last)| {
             let before_end = self.leases.range(..=Prefix::address(last)).next_back();
             before_end.is_some_and(|(prefix, _)| prefix.last_bits() >= first)
+                || self.reservations.among(first, last).next().is_some()
         })
     }
 
@@ -187,10 +188,5 @@ impl Machine {
 /// The first and last slot of a pool that these addresses touch. Some of the addresses must belong to the pool.
 pub(super) fn slots_between(pool: &PoolState, first: u128, last: u128) -> (u64, u64) {
     let geometry = &pool.pool.geometry;
-    let slot = |bits: u128| {
-        Prefix::containing(bits, u32::from(geometry.length_bits())).ok().and_then(|p| geometry.slot_of(p))
-    };
-    let from = slot(first.max(geometry.first_bits())).unwrap_or(0);
-    let to = slot(last.min(geometry.last_bits())).unwrap_or(geometry.last_slot());
-    (from, to)
+    geometry.slots_between(first, last).unwrap_or((0, geometry.last_slot()))
 }

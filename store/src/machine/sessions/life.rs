@@ -125,8 +125,7 @@ impl Machine {
         let acked = self.leases.acked_until_max();
         self.pools_of(&session.frontend)
             .map(|p| self.dead_moment(session, p, acked))
-            .max()
-            .unwrap_or(ClusterTime::ZERO)
+            .fold(self.all_fixed_over(session), ClusterTime::max)
     }
 
     /// The earliest moment at which `session_due` has something to do.

@@ -69,6 +69,7 @@ impl Machine {
             self.look_again(epoch);
         }
         let refused = self.take_updates(epoch, batch, out);
+        self.take_fixed(epoch, &batch.fixed, out);
         self.take_registrations(epoch, &batch.registrations, out);
         self.take_back(epoch, &batch.returned, out);
         // Judged by the autonomy that it went by until now. It may read of a shorter one only in this batch.

@@ -67,7 +67,7 @@ impl Session {
     }
 
     /// When its autonomy was ended early (R4). None if it was not.
-    pub(super) fn autonomy_ended(&self) -> Option<ClusterTime> {
+    pub(in crate::machine) fn autonomy_ended(&self) -> Option<ClusterTime> {
         match (self.proven_gone, self.declared_down) {
             (Some(a), Some(b)) => Some(a.min(b)),
             (a, b) => a.or(b),

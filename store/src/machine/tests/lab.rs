@@ -187,6 +187,7 @@ impl Lab {
             acked_index: LogIndex(0),
             closing: false,
             registrations: Vec::new(),
+            fixed: Vec::new(),
         }
     }
 

@@ -149,6 +149,7 @@ fn command(machine: &Machine, step: &Step) -> Vec<Command> {
                 acked_index: if *ack { machine.applied() } else { LogIndex(0) },
                 closing: *closing,
                 registrations: Vec::new(),
+                fixed: Vec::new(),
             }))]
         }
     }

@@ -154,6 +154,7 @@ impl Play {
             acked_index: LogIndex(reader.read),
             closing: false,
             registrations: Vec::new(),
+            fixed: Vec::new(),
         };
         fill(&mut batch);
         let from = self.stream.len();

@@ -9,7 +9,7 @@
 use super::super::claim::LinkAndServer;
 use super::super::desk::Desk;
 use super::super::pools::Topology;
-use super::super::turn::is_mine;
+use super::super::turn::{first_server, is_mine};
 use super::rkap::write_reconfigure;
 use super::{AskedClient, PACE_EVERY, RECORDS_PER_PACE, SENDS_PER_PACE, key_of_client};
 use crate::codec::wire::CLIENT_PORT;
@@ -19,6 +19,7 @@ use crate::engine::leases::Acceptor;
 use crate::engine::{ReplySink, ReplyTo};
 use leasehold_proto::lease::RelayData;
 use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureOrder, ReconfigureWhom};
+use leasehold_proto::words::PoolId;
 use std::net::Ipv6Addr;
 use std::sync::Arc;
 
@@ -164,8 +165,13 @@ impl<S: ReplySink> Desk<'_, S> {
 
 /// `None` if the lease is not of a relationship of this frontend, or its link does not use Reconfigure.
 fn location_of<'t>(topology: &'t Topology, acceptor: &Acceptor<'_>) -> Option<LinkAndServer<'t>> {
-    let server = topology.mine_of_pool(acceptor.pool)?;
     let link = topology.link_with_id(acceptor.binding.link)?;
+    let server = match acceptor.pool {
+        // A fixed lease does not say which server gave it.
+        PoolId(0) => first_server(topology, link, acceptor.binding.duid.as_bytes())
+            .filter(|at| topology.is_mine(*at))?,
+        pool => topology.mine_of_pool(pool)?,
+    };
     topology.link(link).reconfigure.then_some(LinkAndServer { topology, link, server })
 }
 

@@ -129,8 +129,13 @@ fn loaded(wire: v1::Network, freed: &[(&str, u8, u64)]) -> Lab {
         closed: false,
         fresh: false,
     };
-    let chunk =
-        LoadChunk { leases: leases.collect(), ranges: vec![range], registrations: vec![], done: None };
+    let chunk = LoadChunk {
+        leases: leases.collect(),
+        ranges: vec![range],
+        registrations: vec![],
+        done: None,
+        ..Default::default()
+    };
     lab.apply(FromStore::Load(chunk));
     lab.load_done();
     lab

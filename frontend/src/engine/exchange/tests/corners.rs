@@ -219,6 +219,7 @@ fn fo_909_clocks_and_indexes_at_the_end_of_their_numbers_do_not_wrap() {
                 draining: false,
                 reconfigure_secret: None,
                 reconfigure_orders: 0,
+                hosts_follow: false,
             }),
             &mut sink,
         );
@@ -228,6 +229,7 @@ fn fo_909_clocks_and_indexes_at_the_end_of_their_numbers_do_not_wrap() {
             ranges: vec![],
             registrations: vec![],
             done,
+            ..Default::default()
         };
         engine.apply(now, FromStore::Load(load), &mut sink);
         for round in 0..20u64 {

@@ -215,6 +215,7 @@ impl Lab {
             draining: false,
             reconfigure_secret: None,
             reconfigure_orders: 0,
+            hosts_follow: false,
         }));
         lab
     }
@@ -225,6 +226,7 @@ impl Lab {
             ranges: vec![],
             registrations: vec![],
             done: Some(LogIndex(self.index)),
+            ..Default::default()
         };
         let answers = self.apply(FromStore::Load(done));
         // The first answer to a batch starts autonomy.

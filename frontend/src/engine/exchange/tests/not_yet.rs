@@ -107,6 +107,7 @@ fn r7_a_renewal_that_needs_the_store_is_looked_at_again_when_it_answers() {
         draining: false,
         reconfigure_secret: None,
         reconfigure_orders: 0,
+        hosts_follow: false,
     }));
     let asks = |m: &ToStore| matches!(m, ToStore::Inquire(_) | ToStore::Lookup { .. });
     lab.drain();

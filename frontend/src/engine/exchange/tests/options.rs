@@ -51,7 +51,8 @@ fn op_05_reservation_before_class_before_pool_before_link_before_global() {
         wire.links[0].options = at(1);
         wire.pools[0].options = at(2);
         wire.classes = vec![v1::Class { options: at(3), ..class("all", v1::ClientField::Duid, DUID) }];
-        wire.hosts = vec![v1::Host { name: "one".into(), duid: DUID.to_vec(), options: at(4) }];
+        wire.hosts =
+            vec![v1::Host { name: "one".into(), duid: DUID.to_vec(), options: at(4), ..Default::default() }];
         let answer = Lab::with("fe-a", wire).send(request_all(&[opt::DOMAIN_LIST])).expect("a Reply");
         assert_eq!(all(&answer, opt::DOMAIN_LIST), std::slice::from_ref(wanted), "{taken} places taken away");
     }

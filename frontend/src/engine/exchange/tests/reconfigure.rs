@@ -464,6 +464,7 @@ fn sv_405_a_restarted_frontend_goes_on_above_the_orders_that_its_welcome_counts(
         draining: false,
         reconfigure_secret: Some(ReconfigureSecret::new(SECRET)),
         reconfigure_orders: 9,
+        hosts_follow: false,
     }));
     let answer = lab.send(accepting(Msg::of(msg::INFORMATION_REQUEST))).expect("a Reply");
     let (replay, same) = key_in(&answer).expect("a key");
@@ -495,6 +496,7 @@ fn sv_407_a_new_session_that_knows_leases_in_another_order_asks_those_that_were_
         draining: false,
         reconfigure_secret: None,
         reconfigure_orders: 1,
+        hosts_follow: false,
     }));
     for (address, client) in clients.iter().rev() {
         others_lease(&mut lab, address, client, direct());

@@ -84,6 +84,7 @@ fn another_session(lab: &mut Lab) {
         draining: false,
         reconfigure_secret: None,
         reconfigure_orders: 0,
+        hosts_follow: false,
     }));
 }
 

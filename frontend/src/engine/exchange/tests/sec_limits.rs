@@ -143,7 +143,13 @@ fn sec_02_counts_follow_from_the_records_after_a_restart_and_at_the_partner() {
         assert_eq!(leases.len(), 2);
         let mut lab = Lab::loading("fe-a", limited(limits));
         let leases = leases.into_iter().map(Arc::new).collect();
-        lab.apply(FromStore::Load(LoadChunk { leases, ranges: vec![], registrations: vec![], done: None }));
+        lab.apply(FromStore::Load(LoadChunk {
+            leases,
+            ranges: vec![],
+            registrations: vec![],
+            done: None,
+            ..Default::default()
+        }));
         lab.load_done();
         lab.grant(ADDRESSES, 2);
         assert!(!is_served(&mut lab, RELAY, options, 3));

@@ -15,6 +15,7 @@ mod ports;
 mod record;
 mod registered;
 mod registry;
+mod reservations;
 mod slab;
 
 pub(super) use changes::NewHolding;
@@ -22,6 +23,7 @@ pub(super) use counts::{ENDED_TIMES, LeaseUse};
 pub(super) use hash::HashKey;
 pub(in crate::engine) use ports::{path_to_port, write_path};
 pub(super) use record::Record;
+pub(super) use reservations::Reservations;
 pub(super) use slab::NONE;
 
 use super::ranges::Vacancy;
@@ -54,6 +56,7 @@ pub(super) struct Records {
     load: u16,
     /// Addresses that clients chose themselves.
     pub(super) registered: Registered,
+    pub(super) reservations: Reservations,
     /// Records of sessions that are over; their memory is freed piece by piece.
     to_free: Vec<Records>,
 }
@@ -72,16 +75,18 @@ impl Records {
             crowds: Crowds::default(),
             load: 0,
             registered: Registered::default(),
+            reservations: Reservations::default(),
             to_free: Vec::new(),
         }
     }
 
-    /// Forgets all leases, because their session is over. Registrations do not belong to a session, so they are kept.
+    /// Forgets all leases, because their session is over. Registrations and reservations belong to no session.
     pub(super) fn forget_leases(&mut self) {
         let empty = Self::new(self.key);
         let mut old = std::mem::replace(self, empty);
         self.ports.begin(old.ports.kinds(), 0);
         self.registered = std::mem::take(&mut old.registered);
+        self.reservations = std::mem::take(&mut old.reservations);
         self.to_free = std::mem::take(&mut old.to_free);
         if old.len() > 0 {
             self.to_free.push(old);
@@ -148,7 +153,7 @@ impl Records {
     }
 
     /// R2: whether a client that does not hold this prefix may get it, as far as records tell. Nobody gets a
-    /// registered address.
+    /// registered or reserved address.
     pub(super) fn is_free(&self, prefix: Prefix) -> bool {
         self.vacancy(prefix).is_free()
     }
@@ -157,6 +162,7 @@ impl Records {
     pub(super) fn vacancy(&self, prefix: Prefix) -> Vacancy {
         match self.of(prefix) {
             _ if prefix.is_address() && self.registered.has(prefix.bits()) => Vacancy::Taken,
+            _ if self.reservations.overlap(prefix) => Vacancy::Taken,
             None => Vacancy::Vacant,
             Some(record) if record.state == LeaseState::Free => Vacancy::Left(record.since),
             Some(_) => Vacancy::Taken,

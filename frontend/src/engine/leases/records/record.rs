@@ -108,6 +108,7 @@ impl Record {
             preferred: self.preferred,
             valid: self.valid,
             acked_until: self.acked_until,
+            is_reserved: false,
         }
     }
 

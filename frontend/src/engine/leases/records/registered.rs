@@ -43,7 +43,9 @@ impl Leases {
         }
         let now = self.cluster_time_at_most(now).ok_or(NoRegistration::NotNow)?;
         let is_anothers = |lease| !self.is_delegated_to(lease, link.id, duid);
-        if self.leases_covering(address).any(is_anothers) {
+        if self.leases_covering(address).any(is_anothers)
+            || self.records.reservations.get(Prefix::address(address)).is_some()
+        {
             self.note_registration(RegistrationFate::Leased, address, link.id);
             return Err(NoRegistration::Leased);
         }

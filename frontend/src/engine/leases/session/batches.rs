@@ -103,7 +103,7 @@ impl Session {
 
     /// How many updates are in flight.
     pub(in crate::engine::leases) fn updates_in_flight(&self) -> usize {
-        self.batches.in_flight().map(|batch| batch.updates.len()).sum()
+        self.batches.in_flight().map(|batch| batch.updates.len() + batch.fixed.len()).sum()
     }
 
     fn is_window_full(&self) -> bool {
@@ -124,12 +124,12 @@ impl Session {
 impl Leases {
     /// Whether the store has been told every update and has answered all.
     pub(super) fn has_told_all(&self) -> bool {
-        self.session.batches.in_flight.is_empty() && self.dirty.is_empty()
+        self.session.batches.in_flight.is_empty() && self.dirty.is_empty() && !self.fixed.has_untold()
     }
 
     /// How many updates the store was not told or has not answered.
     pub(in crate::engine::leases) fn unacknowledged(&self) -> u64 {
-        (self.dirty.len() + self.session.updates_in_flight()) as u64
+        (self.dirty.len() + self.fixed.untold() + self.session.updates_in_flight()) as u64
     }
 
     /// What the updates are about that the store was not told or has not answered. `None` if more than `max` wait to be
@@ -150,7 +150,7 @@ impl Leases {
             return None;
         }
         if self.session.is_stopping() {
-            if !self.dirty.is_empty() || self.records.registered.is_dirty() {
+            if !self.dirty.is_empty() || self.records.registered.is_dirty() || self.fixed.has_untold() {
                 return Some(self.make_batch(now, Vec::new(), false));
             }
             // Ranges are given back only when the store has acknowledged everything in them.
@@ -167,6 +167,7 @@ impl Leases {
             || self.adoptions.is_queued()
             || self.inquiries.wants_batch()
             || self.records.registered.is_dirty()
+            || self.fixed.has_untold()
             || wants_ranges
             || self.needs_proof_of_time(now)
             || self.extend_at().is_some_and(|at| at <= now)
@@ -220,13 +221,18 @@ impl Leases {
         self.note_acknowledgeable();
         let is_in_service = self.session.is_in_service();
         let requests = if is_in_service { self.ranges.requests(now, sequence) } else { Vec::new() };
+        let fixed = self.fixed.next_updates(room);
+        // No acknowledgement overtakes the promise of a fixed lease either.
+        let events = &self.session.events;
+        let acked_index = if self.fixed.has_untold() { events.acknowledged } else { events.acknowledgeable };
         let batch = Arc::new(SessionBatch {
             epoch: self.session.epoch,
             sequence,
             updates,
             requests,
             returned,
-            acked_index: self.session.events.acknowledgeable,
+            acked_index,
+            fixed,
             closing,
             registrations: self.records.registered.next_updates(room),
         });

@@ -84,6 +84,7 @@ impl Leases {
                 resume_epoch: self.session.epoch,
                 resume_index: self.session.events.read,
                 loaded: self.is_loaded(),
+                knows_hosts: true,
                 host: self.host,
             }));
         }
@@ -145,6 +146,7 @@ impl Leases {
     /// computed Reply is sent, until the store has answered a batch made after this.
     pub fn clock_jumped(&mut self, _now: LocalTime) {
         self.time.forget();
+        self.fixed.clock_jumped();
         self.session.batches.clock_jumped();
     }
 
@@ -154,7 +156,8 @@ impl Leases {
         }
         self.partners.connected(now, true);
         let after_crash = !welcome.supersedes.is_none() && welcome.supersedes != self.session.epoch;
-        if welcome.epoch != self.session.epoch {
+        let is_new_session = welcome.epoch != self.session.epoch;
+        if is_new_session {
             self.replace_session(welcome.epoch);
         }
         if !welcome.resumed {
@@ -162,6 +165,10 @@ impl Leases {
             self.load.begin(self.records.len() > 0);
             self.records.begin_load();
             self.ranges.begin_load();
+            self.begin_load_of_hosts(is_new_session);
+            if !welcome.hosts_follow {
+                self.hosts_loaded();
+            }
             self.session.events.read = welcome.index;
         }
         self.set_draining(welcome.draining);
@@ -198,6 +205,7 @@ impl Leases {
             self.records.registered.tell_again(update);
         }
         self.dirty.forget();
+        self.fixed.forget();
         self.ranges.forget(self.network.pools_with_reserved());
         self.load.forget();
         self.look_for_relays_anew();

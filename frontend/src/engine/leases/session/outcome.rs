@@ -56,6 +56,7 @@ impl Leases {
             };
             self.settle(update, decision, news);
         }
+        self.fixed_answered(&batch.fixed, news);
         self.batch_decided(now, &batch);
     }
 

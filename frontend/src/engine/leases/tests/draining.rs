@@ -92,6 +92,7 @@ fn a_session_that_opens_while_drained_knows_it_from_the_start() {
         draining: true,
         reconfigure_secret: None,
         reconfigure_orders: 0,
+        hosts_follow: false,
     }));
     b.load_done(&[], &[]);
     assert!(b.drain().iter().all(|batch| batch.requests.is_empty()));

@@ -108,7 +108,13 @@ fn a_client_is_looked_up_though_a_load_that_broke_off_has_named_it() {
     let mut b = Bench::new();
     b.welcome(ME, false, 0);
     let held = Arc::new(b.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO));
-    let part = LoadChunk { leases: vec![held], ranges: Vec::new(), registrations: Vec::new(), done: None };
+    let part = LoadChunk {
+        leases: vec![held],
+        ranges: Vec::new(),
+        registrations: Vec::new(),
+        done: None,
+        ..Default::default()
+    };
     b.apply(FromStore::Load(part));
     b.disconnect();
     b.welcome(ME, false, 0);
@@ -207,8 +213,13 @@ fn a_load_that_runs_ahead_of_an_outcome_is_believed() {
         version: LogIndex(b.index + 2),
         ..b.record(prefix, 1, LeaseState::Expired, ClusterTime::ZERO)
     };
-    let chunk =
-        LoadChunk { leases: vec![Arc::new(expired)], ranges: vec![], registrations: vec![], done: None };
+    let chunk = LoadChunk {
+        leases: vec![Arc::new(expired)],
+        ranges: vec![],
+        registrations: vec![],
+        done: None,
+        ..Default::default()
+    };
     b.apply(FromStore::Load(chunk));
     assert_eq!(b.state(prefix), Some(LeaseState::Active));
     let outcome = b.outcome(batch.sequence, true, &[]);

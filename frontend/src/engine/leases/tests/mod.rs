@@ -209,6 +209,7 @@ impl Bench {
             draining: false,
             reconfigure_secret: None,
             reconfigure_orders: 0,
+            hosts_follow: false,
         };
         self.apply(FromStore::Welcome(welcome));
     }
@@ -219,6 +220,7 @@ impl Bench {
             ranges: ranges.to_vec(),
             registrations: Vec::new(),
             done: Some(LogIndex(self.index)),
+            ..Default::default()
         };
         self.apply(FromStore::Load(chunk));
     }

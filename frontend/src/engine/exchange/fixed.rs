@@ -1,0 +1,112 @@
+//! The IAs of a host that get its fixed leases. Its other IAs are served from pools, and so is the host as long as its
+//! reservations wait.
+
+use super::context::{Context, Prefixes, all_named, names};
+use super::giving::{extended, leave_alone};
+use super::plan::IaAnswer;
+use crate::codec::{Discard, Ia, MessageKind};
+use crate::engine::leases::{Leases, NoFixed};
+use leasehold_proto::host::Host;
+use leasehold_proto::lease::UpdateKind;
+use leasehold_proto::words::Prefix;
+use smallvec::SmallVec;
+
+/// Whether an answer promises its leases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Giving {
+    Offer,
+    Promise,
+}
+
+/// The answer to an IA that is to have fixed leases. `None`: pools serve it.
+#[inline]
+pub(super) fn answer(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    ia: &Ia<'_>,
+    giving: Giving,
+) -> Option<IaAnswer> {
+    answer_host(cx, leases, cx.host?, ia, giving)
+}
+
+fn answer_host(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    host: &Host,
+    ia: &Ia<'_>,
+    giving: Giving,
+) -> Option<IaAnswer> {
+    let (ia_ref, listed) = (cx.ia_ref(ia), all_named(ia));
+    let mut answer = IaAnswer::to(ia);
+    let mut silence = None;
+    let mut is_claimed = false;
+    for prefix in share_of(cx, host, ia) {
+        let mut given = leases.offer_fixed(cx.now, ia_ref, host, prefix, cx.lifetimes);
+        if let (Ok(offered), Giving::Promise) = (given, giving) {
+            // A client that comes from a lease of a pool keeps its key for Reconfigure.
+            let held = listed.first().filter(|_| !listed.contains(&prefix)).unwrap_or(&prefix);
+            let extra = cx.extra_of_held(leases, *held);
+            given = leases.promise_fixed(cx.now, ia_ref, offered, extra).ok_or(NoFixed::NotNow);
+        }
+        match given {
+            Ok(given) => answer.lines.push(extended(given)),
+            Err(NoFixed::Unclaimed | NoFixed::Anothers)
+                if cx.may_ask(true) && leases.claim_fixed(cx.now, ia_ref, prefix) =>
+            {
+                is_claimed = true;
+            }
+            // The store is only slow. A lease of a pool would have to be taken back soon.
+            Err(NoFixed::Unclaimed) if leases.is_connected() => silence = Some(Discard::UnrecordedLease),
+            Err(NoFixed::NotNow) => silence = Some(Discard::AutonomyEnded),
+            // A frontend that knows more may have given it.
+            Err(_) if listed.contains(&prefix) && giving == Giving::Promise && !is_up_to_date(leases) => {
+                silence = Some(Discard::UnrecordedLease);
+            }
+            Err(_) => {}
+        }
+    }
+    if is_claimed {
+        return Some(leave_alone(answer, Discard::AdoptionPending));
+    }
+    if answer.lines.is_empty() {
+        return silence.map(|reason| leave_alone(answer, reason));
+    }
+    if matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind) {
+        // The old leases are released only when the client shows that it has the new ones (R9).
+        if !cx.was_parked && answer.lines.iter().any(|line| listed.contains(&line.prefix)) {
+            leases.release_unused(cx.now, ia_ref, &listed);
+        }
+        let is_known = |prefix: &Prefix| is_up_to_date(leases) || leases.has_record_of(ia_ref, *prefix);
+        let others = listed.into_iter().filter(|prefix| !host.fixed.contains(prefix));
+        others.filter(is_known).for_each(|prefix| answer.withdraw(prefix));
+    }
+    Some(answer)
+}
+
+/// Whether this frontend would know of a reservation that began or ended a moment ago.
+pub(super) fn is_up_to_date(leases: &Leases) -> bool {
+    leases.is_connected() && leases.knows_reservations()
+}
+
+/// Which of a host's leases go into this IA. Each stays in the IA that names it. The others go to the IAs that have none
+/// yet, one each, and the rest to the first IA.
+fn share_of(cx: &Context<'_, '_>, host: &Host, ia: &Ia<'_>) -> Prefixes {
+    let ias = || cx.message.ias_of(ia.kind);
+    let fixed =
+        host.fixed.iter().copied().filter(|prefix| prefix.kind() == ia.kind && !cx.is_off_link(*prefix));
+    let named_in = |prefix| ias().find(|ia| names(ia).any(|name| name == prefix)).map(|ia| ia.iaid);
+    let named: SmallVec<[(Prefix, Option<u32>); 4]> =
+        fixed.map(|prefix| (prefix, named_in(prefix))).collect();
+    let mut without = ias().map(|ia| ia.iaid).filter(|iaid| named.iter().all(|(_, by)| *by != Some(*iaid)));
+    let first = ias().next().map(|ia| ia.iaid);
+    named
+        .iter()
+        .filter(|(_, by)| by.or_else(|| without.next()).or(first) == Some(ia.iaid))
+        .map(|(prefix, _)| *prefix)
+        .collect()
+}
+
+/// Ends the fixed leases that a Release or Decline names in an IA. Returns whether there were any.
+pub(super) fn end(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, kind: UpdateKind) -> bool {
+    names(ia).fold(false, |any, prefix| leases.end_fixed(cx.now, kind, cx.ia_ref(ia), cx.host, prefix) | any)
+}

@@ -1,0 +1,52 @@
+//! What the store has still to be told of fixed leases. A reservation has at most one update of each kind here, so a long
+//! outage costs memory by the number of reservations.
+
+use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
+use leasehold_proto::words::Prefix;
+use std::collections::BTreeMap;
+
+/// The updates of one reservation are told in this order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Step {
+    Promise,
+    End,
+    Claim,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Untold(BTreeMap<(Prefix, Step), LeaseUpdate>);
+
+impl Untold {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn get(&self, prefix: Prefix, step: Step) -> Option<&LeaseUpdate> {
+        self.0.get(&(prefix, step))
+    }
+
+    pub(super) fn add(&mut self, mut update: LeaseUpdate) {
+        let step = match update.kind {
+            UpdateKind::Promise => Step::Promise,
+            UpdateKind::Release | UpdateKind::Decline => Step::End,
+            UpdateKind::Adopt => Step::Claim,
+        };
+        if step == Step::Promise {
+            self.0.remove(&(update.prefix, Step::End));
+            // The Reply with a shorter promise may be lost (R2).
+            if let Some(earlier) = self.get(update.prefix, step) {
+                update.valid_until = update.valid_until.max(earlier.valid_until);
+                update.valid = update.valid.max(earlier.valid);
+            }
+        }
+        self.0.insert((update.prefix, step), update);
+    }
+
+    pub(super) fn take(&mut self, room: usize) -> Vec<LeaseUpdate> {
+        std::iter::from_fn(|| self.0.pop_first()).map(|(_, update)| update).take(room).collect()
+    }
+}

@@ -1,0 +1,118 @@
+//! Hosts: single clients that an operator has written down, and the addresses and prefixes that are reserved for them
+//! (docs/design-hosts.md).
+
+mod key;
+mod overlap;
+mod reservation;
+
+pub use key::{HostKey, KeyField, KeyFields};
+pub use overlap::Lengths;
+pub use reservation::{Access, FixedBounds, HostEvent, Reservation};
+
+use crate::convert::{self, ConvertError};
+use crate::lifetimes::LifetimeWish;
+use crate::network::{Options, option_values};
+use crate::time::Lifetime;
+use crate::v1;
+use crate::words::Prefix;
+use std::sync::Arc;
+
+/// One host, of the network file or of the store.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Host {
+    /// The name by which operators know it.
+    pub name: Arc<str>,
+    /// By what frontends know it.
+    pub key: HostKey,
+    /// Its addresses and delegated prefixes.
+    pub fixed: Box<[Prefix]>,
+    /// `None` if it has none of these. There may be millions of hosts.
+    settings: Option<Box<HostSettings>>,
+}
+
+/// What a host is given besides its leases.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HostSettings {
+    /// Its options (OP-05).
+    pub options: Options,
+    /// The name that it is told (RFC 4704); empty if it has none.
+    pub hostname: String,
+    /// Its lifetimes.
+    pub lifetimes: LifetimeWish,
+    /// The names of classes of which it is a member, whatever their tests say.
+    pub classes: Vec<String>,
+}
+
+static NO_SETTINGS: HostSettings = HostSettings {
+    options: Vec::new(),
+    hostname: String::new(),
+    lifetimes: LifetimeWish { preferred: None, valid: None },
+    classes: Vec::new(),
+};
+
+impl Host {
+    /// What it is given besides its leases.
+    #[must_use]
+    pub fn settings(&self) -> &HostSettings {
+        self.settings.as_deref().unwrap_or(&NO_SETTINGS)
+    }
+}
+
+/// Takes a host as it was stored. [`Network::check_hosts`](crate::network::Network::check_hosts) judges a new one.
+impl TryFrom<&v1::Host> for Host {
+    type Error = ConvertError;
+
+    fn try_from(raw: &v1::Host) -> Result<Self, ConvertError> {
+        let wish = |secs: u32| (secs != 0).then(|| Lifetime::from_wire(secs));
+        let settings = HostSettings {
+            options: option_values(raw.options.as_ref()),
+            hostname: raw.hostname.clone(),
+            lifetimes: LifetimeWish {
+                preferred: wish(raw.preferred_lifetime_secs),
+                valid: wish(raw.valid_lifetime_secs),
+            },
+            classes: raw.classes.clone(),
+        };
+        let fields: KeyFields<'_> = [
+            raw.link.as_bytes(),
+            &raw.interface_id,
+            &raw.remote_id,
+            &raw.subscriber_id,
+            &raw.link_layer,
+            &raw.duid,
+        ];
+        Ok(Self {
+            name: raw.name.as_str().into(),
+            key: HostKey::new(&fields),
+            fixed: raw.fixed.iter().map(convert::prefix).collect::<Result<_, _>>()?,
+            settings: (settings != NO_SETTINGS).then(|| Box::new(settings)),
+        })
+    }
+}
+
+impl From<&Host> for v1::Host {
+    fn from(host: &Host) -> Self {
+        let HostSettings { options, hostname, lifetimes, classes } = host.settings();
+        let [_, interface_id, remote_id, subscriber_id, link_layer, duid] =
+            host.key.fields().map(<[u8]>::to_vec);
+        let options: Vec<_> = options
+            .iter()
+            .map(|o| v1::DhcpOption { code: o.code.into(), data: o.data.clone(), forced: o.forced })
+            .collect();
+        Self {
+            name: host.name.to_string(),
+            link: host.key.link().to_owned(),
+            duid,
+            link_layer,
+            interface_id,
+            remote_id,
+            subscriber_id,
+            fixed: host.fixed.iter().map(|prefix| (*prefix).into()).collect(),
+            options: (!options.is_empty()).then(|| v1::DhcpOptions { options, ..Default::default() }),
+            hostname: hostname.clone(),
+            preferred_lifetime_secs: lifetimes.preferred.map_or(0, Lifetime::to_wire),
+            valid_lifetime_secs: lifetimes.valid.map_or(0, Lifetime::to_wire),
+            classes: classes.clone(),
+        }
+    }
+}

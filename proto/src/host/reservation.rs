@@ -1,0 +1,168 @@
+//! A reservation as frontends are told of it, and the other news about hosts.
+
+use super::{Host, HostKey};
+use crate::convert::{self, ConvertError, need};
+use crate::lease::Lease;
+use crate::time::Lifetime;
+use crate::v1::{self, host_event, reservation};
+use crate::words::{Duid, LogIndex, Prefix};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// An address or prefix that no pool leases (R10).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Reservation {
+    /// What is reserved.
+    pub prefix: Prefix,
+    /// The host for which it is meant. `None`: the reservation ends.
+    pub host: Option<HostKey>,
+    /// Who may be given it now.
+    pub access: Access,
+    /// The log index at which frontends were last told to stop giving it to somebody. Promises name it.
+    pub since: LogIndex,
+    /// How far promises may reach.
+    pub bounds: FixedBounds,
+    /// What was promised last. Its pool is 0, and `born` is the latest `since` under which it was promised. Frontends are
+    /// not told of plain renewals.
+    pub lease: Option<Arc<Lease>>,
+}
+
+/// Who may be given a reserved address or prefix. The client must also fit the key of the host.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Access {
+    /// Nobody yet, or nobody any more.
+    Nobody,
+    /// Every client. If the host is a port, a client has to claim it at the store first.
+    Open,
+    /// The client with this DUID.
+    Only(Duid),
+    /// Nobody, since another client on the port has claimed it. The client with this DUID may claim it back.
+    Paused(Duid),
+}
+
+/// R10: no promise is longer than `valid`, or ends later than `autonomy` and `valid` after its session was extended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FixedBounds {
+    /// `Duration::MAX` means no limit.
+    pub autonomy: Duration,
+    /// The longest valid lifetime.
+    pub valid: Lifetime,
+}
+
+impl FixedBounds {
+    /// Nothing may be promised.
+    pub const ZERO: Self = Self { autonomy: Duration::ZERO, valid: Lifetime::ZERO };
+
+    /// The larger value of each.
+    #[must_use]
+    pub fn at_least(self, other: Self) -> Self {
+        Self { autonomy: self.autonomy.max(other.autonomy), valid: self.valid.max(other.valid) }
+    }
+
+    /// The longest valid lifetime that a session may promise this long after it was extended.
+    #[must_use]
+    pub fn valid_after(self, elapsed: Duration) -> Lifetime {
+        match elapsed.checked_sub(self.autonomy) {
+            Some(past) if self.valid != Lifetime::INFINITE => {
+                Lifetime::from_span_floor(self.valid.span().saturating_sub(past))
+            }
+            _ => self.valid,
+        }
+    }
+
+    /// Autonomy in milliseconds, and the lifetime in seconds.
+    #[must_use]
+    pub fn to_wire(self) -> (u64, u32) {
+        (u64::try_from(self.autonomy.as_millis()).unwrap_or(u64::MAX), self.valid.to_wire())
+    }
+
+    /// The way back.
+    #[must_use]
+    pub fn from_wire(autonomy_ms: u64, valid_secs: u32) -> Self {
+        let autonomy =
+            if autonomy_ms == u64::MAX { Duration::MAX } else { Duration::from_millis(autonomy_ms) };
+        Self { autonomy, valid: Lifetime::from_wire(valid_secs) }
+    }
+}
+
+/// What the store tells every session about hosts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum HostEvent {
+    /// A host of the store is new or has changed. Hosts of the network file come with the network.
+    Host(Arc<Host>),
+    /// The store has no host with this key any more.
+    HostRemoved(HostKey),
+    /// A reservation is new or has changed.
+    Reservation(Arc<Reservation>),
+    /// Pools may lease this again.
+    ReservationEnded(Prefix),
+}
+
+impl From<&Reservation> for v1::Reservation {
+    fn from(reservation: &Reservation) -> Self {
+        let (autonomy_ms, valid_secs_max) = reservation.bounds.to_wire();
+        Self {
+            prefix: Some(reservation.prefix.into()),
+            host_key: reservation.host.as_ref().map(|key| key.octets().to_vec()).unwrap_or_default(),
+            access: match &reservation.access {
+                Access::Nobody => None,
+                Access::Open => Some(reservation::Access::Open(true)),
+                Access::Only(duid) => Some(reservation::Access::OnlyDuid(duid.as_bytes().to_vec())),
+                Access::Paused(duid) => Some(reservation::Access::PausedDuid(duid.as_bytes().to_vec())),
+            },
+            since: reservation.since.0,
+            autonomy_ms,
+            valid_secs_max,
+            lease: reservation.lease.as_deref().map(Into::into),
+        }
+    }
+}
+
+impl TryFrom<&v1::Reservation> for Reservation {
+    type Error = ConvertError;
+
+    fn try_from(raw: &v1::Reservation) -> Result<Self, ConvertError> {
+        Ok(Self {
+            prefix: convert::prefix(need(raw.prefix.as_ref(), "reservation.prefix")?)?,
+            host: HostKey::from_octets(&raw.host_key),
+            access: match &raw.access {
+                None => Access::Nobody,
+                Some(reservation::Access::Open(_)) => Access::Open,
+                Some(reservation::Access::OnlyDuid(duid)) => Access::Only(Duid::new(duid)?),
+                Some(reservation::Access::PausedDuid(duid)) => Access::Paused(Duid::new(duid)?),
+            },
+            since: LogIndex(raw.since),
+            bounds: FixedBounds::from_wire(raw.autonomy_ms, raw.valid_secs_max),
+            lease: raw.lease.as_ref().map(Lease::try_from).transpose()?.map(Arc::new),
+        })
+    }
+}
+
+impl From<&HostEvent> for v1::HostEvent {
+    fn from(event: &HostEvent) -> Self {
+        let body = match event {
+            HostEvent::Host(host) => host_event::Body::Host(host.as_ref().into()),
+            HostEvent::HostRemoved(key) => host_event::Body::HostRemoved(key.octets().to_vec()),
+            HostEvent::Reservation(reservation) => host_event::Body::Reservation(reservation.as_ref().into()),
+            HostEvent::ReservationEnded(prefix) => host_event::Body::ReservationEnded((*prefix).into()),
+        };
+        Self { body: Some(body) }
+    }
+}
+
+impl TryFrom<&v1::HostEvent> for HostEvent {
+    type Error = ConvertError;
+
+    fn try_from(raw: &v1::HostEvent) -> Result<Self, ConvertError> {
+        Ok(match need(raw.body.as_ref(), "host_event.body")? {
+            host_event::Body::Host(host) => Self::Host(Arc::new(host.try_into()?)),
+            host_event::Body::HostRemoved(key) => {
+                Self::HostRemoved(need(HostKey::from_octets(key), "host_removed")?)
+            }
+            host_event::Body::Reservation(reservation) => {
+                Self::Reservation(Arc::new(reservation.try_into()?))
+            }
+            host_event::Body::ReservationEnded(prefix) => Self::ReservationEnded(convert::prefix(prefix)?),
+        })
+    }
+}

@@ -1,0 +1,211 @@
+//! Rules for hosts, in the network file and in the store.
+
+use super::clients::class_names;
+use super::options::options;
+use super::{Checker, Item, NetworkError, check_name};
+use crate::convert;
+use crate::host::{Host, HostKey};
+use crate::network::{Link, Network};
+use crate::options::{Dictionary, encode_name};
+use crate::v1;
+use crate::words::{Duid, Prefix};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The most addresses and prefixes of one host. Why 16: they fit into one answer, beside options and relays.
+const FIXED_MAX: usize = 16;
+/// A reserved prefix takes at most 2^12 prefixes out of a pool, since frontends mark each of them.
+const COVERED_BITS_MAX: u8 = 12;
+
+/// Checks the hosts of a network file, and that they do not clash. `network` has no hosts yet.
+pub(super) fn check_all(c: &mut Checker, network: &Network) -> Vec<Arc<Host>> {
+    let (mut names, mut keys, mut fixed) =
+        (BTreeSet::new(), BTreeMap::new(), BTreeMap::<Prefix, &str>::new());
+    let mut hosts = Vec::new();
+    for (i, raw) in network.wire.hosts.iter().enumerate() {
+        let item = Item::Host(i);
+        check_name(c, item, &raw.name, &mut names);
+        let Some(host) = check(c, item, network, raw) else { continue };
+        if let Some(other) = keys.insert(host.key.clone(), &raw.name) {
+            let field =
+                known_by(raw).find(|(_, value, _)| !value.is_empty()).map_or("duid", |(field, ..)| field);
+            c.fail(item, field, format!("is that of another host, `{other}`: merge the two"));
+        }
+        for prefix in &host.fixed {
+            match fixed
+                .range(..=Prefix::address(prefix.last_bits()))
+                .next_back()
+                .filter(|(p, _)| p.overlaps(*prefix))
+            {
+                Some((taken, other)) => {
+                    c.fail(item, field_of(*prefix), format!("{taken} is reserved for host `{other}` already"))
+                }
+                None => drop(fixed.insert(*prefix, &raw.name)),
+            }
+        }
+        hosts.push(Arc::new(host));
+    }
+    hosts
+}
+
+/// Checks hosts that are not in the file. Errors name no item.
+pub(in crate::network) fn check_each(
+    network: &Network,
+    hosts: &[v1::Host],
+) -> Vec<Result<Host, Vec<NetworkError>>> {
+    let mut c = Checker::new(&network.wire);
+    c.dictionary = Dictionary::new(&network.wire.definitions).unwrap_or_default();
+    let one = |raw: &v1::Host| {
+        check_name(&mut c, Item::Global, &raw.name, &mut BTreeSet::new());
+        let host = check(&mut c, Item::Global, network, raw);
+        let errors = std::mem::take(&mut c.errors);
+        host.filter(|_| errors.is_empty()).ok_or(errors)
+    };
+    hosts.iter().map(one).collect()
+}
+
+fn check(c: &mut Checker, item: Item, network: &Network, raw: &v1::Host) -> Option<Host> {
+    check_settings(c, item, raw);
+    let before = c.errors.len();
+    check_key(c, item, raw);
+    if raw.fixed.len() > FIXED_MAX {
+        c.fail(item, "addresses", format!("a host has at most {FIXED_MAX} addresses and prefixes"));
+        return None;
+    }
+    let fixed: Result<Vec<Prefix>, _> = raw.fixed.iter().map(convert::prefix).collect();
+    let mut fixed = fixed.map_err(|error| c.fail(item, "prefixes", error.to_string())).ok()?;
+    // Files have two lists, so only this order is the same after a host was written and read.
+    fixed.sort_by_key(|prefix| !prefix.is_address());
+    let link = link_of(c, item, network, raw, &fixed);
+    for (at, prefix) in fixed.iter().enumerate() {
+        let twice = fixed[..at].iter().find(|other| other.overlaps(*prefix));
+        let twice = twice.map(|other| format!("overlaps with {other} of the same host"));
+        if let Some(why) = twice.or_else(|| misfit(network, link?, *prefix)) {
+            c.fail(item, field_of(*prefix), format!("{prefix} {why}"));
+        }
+    }
+    let link = link.map(|link| link.name.clone()).unwrap_or_default();
+    let whole = v1::Host { link, fixed: fixed.into_iter().map(Into::into).collect(), ..raw.clone() };
+    Host::try_from(&whole).ok().filter(|_| c.errors.len() == before)
+}
+
+/// The fields by which a host can be known: name, value, and least length.
+fn known_by(raw: &v1::Host) -> impl Iterator<Item = (&'static str, &Vec<u8>, usize)> {
+    [
+        ("duid", &raw.duid, 1),
+        ("link_layer", &raw.link_layer, 3),
+        ("interface_id", &raw.interface_id, 1),
+        ("remote_id", &raw.remote_id, 5),
+        ("subscriber_id", &raw.subscriber_id, 1),
+    ]
+    .into_iter()
+}
+
+fn check_key(c: &mut Checker, item: Item, raw: &v1::Host) {
+    if known_by(raw).all(|(_, value, _)| value.is_empty()) {
+        let message = "is missing: say by what the host is known, with `duid`, `link_layer`, `interface_id`, `remote_id` \
+                       or `subscriber_id`";
+        c.fail(item, "duid", message);
+    }
+    if !raw.duid.is_empty() {
+        if let Err(error) = Duid::new(&raw.duid) {
+            return c.fail(item, "duid", error.to_string());
+        }
+        if !raw.link_layer.is_empty() {
+            c.fail(
+                item,
+                "link_layer",
+                "cannot stand beside `duid`: each names the machine, so keep one of them",
+            );
+        }
+    }
+    for (field, value, least) in known_by(raw).filter(|(_, value, _)| !value.is_empty()) {
+        if !(least..=HostKey::FIELD_LEN_MAX).contains(&value.len()) {
+            c.fail(
+                item,
+                field,
+                format!("has {} octets, and must have {least} to {}", value.len(), HostKey::FIELD_LEN_MAX),
+            );
+        }
+    }
+}
+
+fn check_settings(c: &mut Checker, item: Item, raw: &v1::Host) {
+    options(c, item, raw.options.as_ref());
+    class_names(c, item, &raw.classes);
+    if !raw.hostname.is_empty()
+        && let Err(why) = encode_name(&raw.hostname)
+    {
+        c.fail(item, "hostname", why);
+    }
+    if raw.valid_lifetime_secs != 0 && raw.preferred_lifetime_secs > raw.valid_lifetime_secs {
+        c.fail(item, "preferred_lifetime", "is longer than `valid_lifetime`");
+    }
+}
+
+/// The link that a host names, or that follows from what is reserved for it. `None` without an error: all links.
+fn link_of<'n>(
+    c: &mut Checker,
+    item: Item,
+    network: &'n Network,
+    raw: &v1::Host,
+    fixed: &[Prefix],
+) -> Option<&'n Link> {
+    if !raw.link.is_empty() {
+        let link = network.link_named(&raw.link);
+        if link.is_none() {
+            c.unknown(item, "link", ("link", &raw.link), network.links.iter().map(|link| link.name.as_str()));
+        }
+        return link;
+    }
+    let first = fixed.first()?;
+    let of_pool = |prefix| network.link(network.pools_at(prefix).next()?.link);
+    let link = fixed.iter().find_map(|prefix| of_pool(*prefix).or_else(|| network.link_at(*prefix)));
+    let link = link.or(network.links.first().filter(|_| network.links.len() == 1));
+    if link.is_none() {
+        c.fail(
+            item,
+            field_of(*first),
+            format!("{first} lies on no link and in no pool: correct it, or name the host's `link`"),
+        );
+    }
+    link
+}
+
+/// Why a host of this link cannot have an address or prefix.
+fn misfit(network: &Network, link: &Link, prefix: Prefix) -> Option<String> {
+    let special = [(0, 127), (0xfe80 << 112, 10), (0xff << 120, 8)];
+    if special
+        .into_iter()
+        .any(|(bits, len)| Prefix::new(bits, len).is_ok_and(|special| special.overlaps(prefix)))
+    {
+        return Some("has link-local, multicast or loopback addresses, which cannot be leased".to_owned());
+    }
+    for pool in network.pools_at(prefix) {
+        if pool.link != link.id {
+            return Some(format!("overlaps with pool `{}`, which is not of link `{}`", pool.name, link.name));
+        }
+        if pool.kind != prefix.kind() {
+            let leased = if prefix.is_address() { "prefixes" } else { "single addresses" };
+            return Some(format!("overlaps with pool `{}`, which leases {leased}", pool.name));
+        }
+        if pool.geometry.length_bits() > prefix.len_bits() + COVERED_BITS_MAX {
+            return Some(format!(
+                "covers too many prefixes of pool `{}`: take it out of the pool",
+                pool.name
+            ));
+        }
+    }
+    if !prefix.is_address() {
+        return None;
+    }
+    if link.prefixes.iter().any(|on_link| on_link.bits() == prefix.bits() && on_link.len_bits() < 127) {
+        return Some("is the subnet-router anycast address of its link".to_owned());
+    }
+    let fits = network.link_at(prefix).map_or(link.prefixes.is_empty(), |at| at.id == link.id);
+    (!fits).then(|| format!("is in none of the prefixes of link `{}`", link.name))
+}
+
+fn field_of(prefix: Prefix) -> &'static str {
+    if prefix.is_address() { "addresses" } else { "prefixes" }
+}

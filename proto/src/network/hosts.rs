@@ -1,0 +1,129 @@
+//! What a network says about hosts: which ones it has, where a reserved address lies, and on which terms it is leased.
+
+use super::{Link, Network, NetworkError, check, defaults};
+use crate::host::{FixedBounds, Host, HostKey};
+use crate::lifetimes::LifetimeWish;
+use crate::pool::{Pool, Timers};
+use crate::time::Lifetime;
+use crate::v1;
+use crate::words::{FrontendId, LinkId, Prefix};
+use std::sync::Arc;
+
+/// The times of a fixed lease.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FixedTerms {
+    /// The desired preferred lifetime.
+    pub preferred: Lifetime,
+    /// The desired valid lifetime.
+    pub valid: Lifetime,
+    /// When the client renews.
+    pub timers: Timers,
+    /// What the store has to allow for these, whatever the client's classes are.
+    pub bounds: FixedBounds,
+}
+
+impl Network {
+    /// Checks hosts that are to stand beside this network, each by itself, and fills in their links.
+    #[must_use]
+    pub fn check_hosts(&self, hosts: &[v1::Host]) -> Vec<Result<Host, Vec<NetworkError>>> {
+        check::hosts::check_each(self, hosts)
+    }
+
+    /// A host of the network file.
+    #[must_use]
+    pub fn host_named(&self, name: &str) -> Option<&Arc<Host>> {
+        self.hosts.get(*self.places.host_names.get(name)?)
+    }
+
+    /// The same by its key.
+    #[must_use]
+    pub fn host_with(&self, key: &HostKey) -> Option<&Arc<Host>> {
+        self.hosts.get(*self.places.host_keys.get(key)?)
+    }
+
+    /// Whether frontends of the first release would misread it. Their hosts have only a DUID and options, and each of their
+    /// classes has a test.
+    #[must_use]
+    pub fn needs_hosts(&self) -> bool {
+        let plain = |host: &v1::Host| {
+            let v1::Host { name, duid, options, .. } = host.clone();
+            v1::Host { name, duid, options, ..Default::default() }
+        };
+        self.wire.hosts.iter().any(|host| *host != plain(host))
+            || self.classes.iter().any(|class| class.tests.is_empty())
+    }
+
+    /// A link by its name.
+    #[must_use]
+    pub fn link_named(&self, name: &str) -> Option<&Link> {
+        self.links.get(*self.places.link_names.get(name)?)
+    }
+
+    /// A link whose on-link prefixes overlap with an address or prefix.
+    #[must_use]
+    pub fn link_at(&self, prefix: Prefix) -> Option<&Link> {
+        let (on_link, at) = self.places.on_link.range(..=Prefix::address(prefix.last_bits())).next_back()?;
+        self.links.get(*at).filter(|_| on_link.overlaps(prefix))
+    }
+
+    /// The pools that overlap with an address or prefix.
+    pub fn pools_at(&self, prefix: Prefix) -> impl Iterator<Item = &Pool> {
+        let before_end = self.places.pool_starts.range(..=prefix.last_bits()).rev();
+        before_end
+            .filter_map(|(_, at)| self.pools.get(*at))
+            .take_while(move |pool| pool.geometry.last_bits() >= prefix.bits())
+    }
+
+    fn pools_on(&self, link: LinkId) -> impl Iterator<Item = &Pool> {
+        self.places.pools_of_links.get(&link).into_iter().flatten().filter_map(|at| self.pools.get(*at))
+    }
+
+    /// Whether a frontend answers clients of a link. All relationships serve a link without pools.
+    #[must_use]
+    pub fn serves(&self, frontend: &FrontendId, link: LinkId) -> bool {
+        let is_its =
+            |pool: &Pool| self.relationship(pool.relationship).is_some_and(|r| r.has_partner(frontend));
+        self.pools_on(link).next().is_none() || self.pools_on(link).any(is_its)
+    }
+
+    /// The times of one of a host's fixed leases. What the host does not say is as in the pool in which the lease lies, or
+    /// in the link's first pool of its kind, or in a pool of the link that says nothing itself.
+    #[must_use]
+    pub fn fixed_terms(
+        &self,
+        host: &Host,
+        link: LinkId,
+        prefix: Prefix,
+        of_classes: LifetimeWish,
+    ) -> FixedTerms {
+        let mut pools = self.pools_at(prefix).chain(self.pools_on(link));
+        let mut terms = match pools.find(|pool| pool.link == link && pool.kind == prefix.kind()) {
+            Some(pool) => {
+                let (preferred, valid) = pool.desired(of_classes);
+                let bounds =
+                    FixedBounds { autonomy: pool.autonomy, valid: pool.valid.max(pool.valid_bounds.1) };
+                FixedTerms { preferred, valid, timers: pool.timers, bounds }
+            }
+            None => self.terms_without_pool(link, prefix),
+        };
+        let own = host.settings().lifetimes;
+        terms.valid = own.valid.unwrap_or(terms.valid.max(own.preferred.unwrap_or(Lifetime::ZERO)));
+        terms.preferred = own.preferred.unwrap_or(terms.preferred).min(terms.valid);
+        terms.bounds.valid = own.valid.unwrap_or(terms.bounds.valid.max(terms.valid));
+        terms
+    }
+
+    fn terms_without_pool(&self, link: LinkId, prefix: Prefix) -> FixedTerms {
+        let of_link = self.places.links.get(&link).and_then(|at| self.wire.links.get(*at)?.lifetimes);
+        let pool = defaults::silent_pool(prefix.kind(), [of_link, self.wire.lifetimes]);
+        let bounds = FixedBounds::from_wire(pool.autonomy_ms, pool.valid_lifetime_secs);
+        let v1::Lifetimes { t1_permille, t2_permille, .. } = pool.lifetimes.unwrap_or_default();
+        let preferred = Lifetime::from_wire(pool.preferred_lifetime_secs);
+        FixedTerms {
+            preferred,
+            valid: bounds.valid,
+            timers: Timers::from_permille(t1_permille, t2_permille),
+            bounds,
+        }
+    }
+}

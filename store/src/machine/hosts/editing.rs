@@ -1,0 +1,195 @@
+//! Hosts that operators add, change and remove, in the store and in the network file, and what clashes between them.
+
+use crate::machine::Machine;
+use crate::machine::outcome::{Applied, Audience, NetworkRefusal, Outcome};
+use leasehold_proto::host::{Host, HostEvent};
+use leasehold_proto::network::{Network, NetworkError};
+use leasehold_proto::session::StoreEvent;
+use leasehold_proto::v1::{self, HostChange, HostResult};
+use leasehold_proto::words::Prefix;
+use prost::Message;
+use std::sync::Arc;
+
+/// The most hosts that the store keeps. Every store node and every frontend has them all in memory.
+pub const HOSTS_MAX: usize = 1 << 22;
+/// The most hosts in one command.
+pub const HOSTS_AT_ONCE: usize = 1000;
+/// The largest host, in octets. More options would not fit into an answer.
+const OCTETS_MAX: usize = 4096;
+/// A refused network names at most this many hosts.
+const CLASHES_MAX: usize = 20;
+
+fn result(outcome: Result<HostChange, String>) -> HostResult {
+    let change = outcome.as_ref().map_or(HostChange::Refused, |change| *change);
+    HostResult { change: change.into(), refusal: outcome.err().unwrap_or_default() }
+}
+
+fn joined(errors: &[NetworkError]) -> String {
+    errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+}
+
+impl Machine {
+    /// Adds hosts to the store, each by itself. With `replace`, one takes the place of its namesake.
+    pub(in crate::machine) fn put_hosts(
+        &mut self,
+        hosts: &[v1::Host],
+        replace: bool,
+        out: &mut Applied,
+    ) -> Outcome {
+        let Some(network) = self.network.clone().filter(|_| self.cluster.is_some()) else {
+            let refusal = result(Err("there is no network yet: apply one first".to_owned()));
+            return Outcome::Hosts(vec![refusal; hosts.len()]);
+        };
+        let one = |(raw, checked): (&v1::Host, Result<Host, Vec<NetworkError>>)| match checked {
+            Err(errors) => Err(joined(&errors)),
+            Ok(_) if raw.encoded_len() > OCTETS_MAX => {
+                Err(format!("a host has at most {OCTETS_MAX} octets: put options into a class"))
+            }
+            Ok(host) => self.put_host(&network, Arc::new(host), replace, out),
+        };
+        Outcome::Hosts(hosts.iter().zip(network.check_hosts(hosts)).map(one).map(result).collect())
+    }
+
+    fn put_host(
+        &mut self,
+        network: &Network,
+        host: Arc<Host>,
+        replace: bool,
+        out: &mut Applied,
+    ) -> Result<HostChange, String> {
+        let name = &host.name;
+        match self.hosts.named(name) {
+            Some(old) if *old == host => return Ok(HostChange::Unchanged),
+            Some(_) if !replace => {
+                return Err(format!("there is a host `{name}` already: replace it, or choose another name"));
+            }
+            None if network.host_named(name).is_some() => return Err(in_file(name)),
+            None if self.hosts.len() >= HOSTS_MAX => {
+                return Err(format!("the store has {HOSTS_MAX} hosts, and takes no more"));
+            }
+            _ => {}
+        }
+        if let Some(clash) = self.clash(&host, |other| other.name != *name) {
+            return Err(clash);
+        }
+        let old = self.hosts.remove(name);
+        if let Some(old) = &old {
+            self.withdraw(old, Some(&host), out);
+        }
+        self.hosts.add(Arc::clone(&host));
+        self.reserve_for(&host, out);
+        out.tell(Audience::Everyone, StoreEvent::Host(HostEvent::Host(host)));
+        Ok(if old.is_some() { HostChange::Changed } else { HostChange::Added })
+    }
+
+    pub(in crate::machine) fn remove_hosts(&mut self, names: &[String], out: &mut Applied) -> Outcome {
+        if self.cluster.is_none() {
+            return Outcome::NotFounded;
+        }
+        let one = |name: &String| match self.hosts.remove(name) {
+            Some(old) => {
+                self.withdraw(&old, None, out);
+                Ok(HostChange::Removed)
+            }
+            None if self.host_named(name).is_some() => Err(in_file(name)),
+            None => Err(format!("there is no host `{name}`")),
+        };
+        Outcome::Hosts(names.iter().map(one).map(result).collect())
+    }
+
+    /// Ends what a host of the store had, and what the host in its place has not.
+    fn withdraw(&mut self, old: &Host, new: Option<&Host>, out: &mut Applied) {
+        let new = new.filter(|new| new.key == old.key);
+        if new.is_none() {
+            out.tell(Audience::Everyone, StoreEvent::Host(HostEvent::HostRemoved(old.key.clone())));
+        }
+        self.end_reservations(old, new, out);
+    }
+
+    /// Another network is in force: its hosts get their reservations.
+    pub(in crate::machine) fn follow_hosts_of(
+        &mut self,
+        old: Option<&Network>,
+        new: &Network,
+        out: &mut Applied,
+    ) {
+        // Before the first reservation, no session can have given one under another network.
+        if self.reservations.bounds_max().is_some() {
+            self.reservations.network_changed(self.applied);
+        }
+        for host in old.iter().flat_map(|old| &old.hosts) {
+            self.end_reservations(host, new.host_with(&host.key).map(AsRef::as_ref), out);
+        }
+        for host in &new.hosts {
+            self.reserve_for(host, out);
+        }
+    }
+
+    /// What a host has in common with another one that `counts`, in words.
+    fn clash(&self, host: &Host, counts: impl Fn(&Host) -> bool) -> Option<String> {
+        let called = |other: &Host| {
+            let place = if self.hosts.named(&other.name).is_some() { "store" } else { "network file" };
+            format!("host `{}` of the {place}", other.name)
+        };
+        if let Some(other) = self.host_with(&host.key).filter(|other| counts(other)) {
+            return Some(format!("{} is the same client: merge the two", called(other)));
+        }
+        host.fixed.iter().flat_map(|prefix| self.reservations_at(*prefix)).find_map(|taken| {
+            let other = self.host_with(taken.host.as_ref()?).filter(|other| counts(other))?;
+            Some(format!("{} is reserved for {} already", taken.prefix, called(other)))
+        })
+    }
+
+    /// Refuses a network whose hosts clash with those of the store.
+    pub(in crate::machine) fn check_file_hosts(&self, new: &Network) -> Result<(), NetworkRefusal> {
+        let clashes = new.hosts.iter().filter_map(|host| {
+            let namesake = self
+                .hosts
+                .named(&host.name)
+                .map(|_| "the store has a host of this name: remove one of the two".to_owned());
+            let clash =
+                namesake.or_else(|| self.clash(host, |other| self.hosts.named(&other.name).is_some()))?;
+            Some(format!("host `{}` of the network file: {clash}", host.name))
+        });
+        refuse(clashes)
+    }
+
+    /// Refuses a network that takes away the link, the on-link prefix or a class of one of the store's hosts. This looks at
+    /// every host, so it is asked only before a network is proposed. A host that slips through is not served.
+    pub(in crate::machine) fn check_store_hosts(&self, new: &Network) -> Result<(), NetworkRefusal> {
+        let Some(old) = &self.network else { return Ok(()) };
+        let has_class = |name: &String| new.classes.iter().any(|class| class.name == *name);
+        let keeps_links = old
+            .links
+            .iter()
+            .all(|link| new.link_named(&link.name).is_some_and(|new| new.prefixes == link.prefixes));
+        if keeps_links && old.classes.iter().all(|class| has_class(&class.name)) {
+            return Ok(());
+        }
+        let lacks = |host: &Host| {
+            if let Some(class) = host.settings().classes.iter().find(|name| !has_class(name)) {
+                return Some(format!("class `{class}`"));
+            }
+            let name = Some(host.key.link()).filter(|name| !name.is_empty())?;
+            let Some(link) = new.link_named(name) else { return Some(format!("link `{name}`")) };
+            let off: &Prefix = host.fixed.iter().find(|prefix| link.is_off_link(**prefix))?;
+            Some(format!("a prefix of link `{name}` for {off}"))
+        };
+        refuse(self.hosts.values().filter_map(|host| {
+            Some(format!(
+                "host `{}` of the store needs {}: keep that, or change the host first",
+                host.name,
+                lacks(host)?
+            ))
+        }))
+    }
+}
+
+fn in_file(name: &str) -> String {
+    format!("host `{name}` stands in the network file: change it there")
+}
+
+fn refuse(reasons: impl Iterator<Item = String>) -> Result<(), NetworkRefusal> {
+    let reasons: Vec<String> = reasons.take(CLASHES_MAX).collect();
+    if reasons.is_empty() { Ok(()) } else { Err(NetworkRefusal::Invalid(reasons)) }
+}

@@ -1,0 +1,172 @@
+//! What sessions tell of fixed leases: promises, their ends, and claims of clients on a port.
+
+use super::record::ReservationRecord;
+use crate::machine::Machine;
+use crate::machine::outcome::Applied;
+use leasehold_proto::host::{Access, Reservation};
+use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::lifetimes::LifetimeWish;
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::words::{Epoch, LogIndex, PoolId, Prefix};
+use std::sync::Arc;
+
+impl Machine {
+    /// Takes the updates of one batch. Those that come too late change nothing, and their session need not know.
+    pub(in crate::machine) fn take_fixed(
+        &mut self,
+        epoch: Epoch,
+        updates: &[LeaseUpdate],
+        out: &mut Applied,
+    ) {
+        for update in updates {
+            let Some(old) = self.reservations.get(&update.prefix) else { continue };
+            let new = match update.kind {
+                UpdateKind::Promise => self.promised(epoch, update, old.clone()),
+                UpdateKind::Release => self.given_up(epoch, update, old.clone(), LeaseState::Released),
+                UpdateKind::Decline => self.given_up(epoch, update, old.clone(), LeaseState::Abandoned),
+                UpdateKind::Adopt => self.claimed(update, old.clone()),
+            };
+            match new {
+                Some(new) if is_only_renewed(&old.shared, &new.shared) => self.reservations.put_untold(new),
+                Some(new) => self.reservations.put(new, out),
+                None => {}
+            }
+        }
+    }
+
+    fn promised(
+        &self,
+        epoch: Epoch,
+        update: &LeaseUpdate,
+        mut record: ReservationRecord,
+    ) -> Option<ReservationRecord> {
+        // Promises from before an earlier wait are over.
+        let former = record.wait.as_ref().and_then(|wait| wait.former);
+        let oldest = former.map_or(record.shared.since, |former| former.since);
+        if !(oldest..=record.shared.since).contains(&update.base_version) {
+            return None;
+        }
+        // A broken frontend must not hold an address for ever.
+        let latest = self.all_fixed_over_from_now();
+        let mut lease = Lease {
+            prefix: update.prefix,
+            pool: PoolId(0),
+            binding: update.binding.clone(),
+            state: LeaseState::Active,
+            state_since: self.time,
+            valid_until: update.valid_until.min(latest),
+            preferred: update.preferred,
+            valid: update.valid.min(record.shared.bounds.valid),
+            acked_until: ClusterTime::ZERO,
+            client_last_contact: update.client_last_contact.min(self.time),
+            epoch,
+            version: self.applied,
+            others_version: LogIndex(0),
+            born: update.base_version,
+            extra: update.extra.clone(),
+        };
+        if let Some(old) = record.shared.lease.as_deref().filter(|old| old.state != LeaseState::Released) {
+            // A late or shorter promise must not hide a longer one (R2).
+            lease.valid_until = lease.valid_until.max(old.valid_until);
+            lease.valid = lease.valid.max(old.valid);
+            lease.born = lease.born.max(old.born);
+            lease.others_version = changed_by_others(old, epoch);
+            if old.state == LeaseState::Active && old.binding == lease.binding && self.time < old.valid_until
+            {
+                lease.state_since = old.state_since;
+            }
+        }
+        // Lifetimes of the network may have grown since the reservation was made.
+        let host = record.shared.host.as_ref().and_then(|key| self.host_with(key));
+        let terms = host.zip(self.network.as_ref()).map(|(host, network)| {
+            network.fixed_terms(host, record.link, update.prefix, LifetimeWish::default())
+        });
+        let shared = record.shared_mut();
+        shared.bounds = terms.map_or(shared.bounds, |terms| terms.bounds.at_least(shared.bounds));
+        shared.lease = Some(Arc::new(lease));
+        Some(record)
+    }
+
+    /// A Release or Decline counts unless another session's promise was committed after the client sent it (R2).
+    fn given_up(
+        &self,
+        epoch: Epoch,
+        update: &LeaseUpdate,
+        mut record: ReservationRecord,
+        state: LeaseState,
+    ) -> Option<ReservationRecord> {
+        let lease = Arc::make_mut(record.shared_mut().lease.as_mut()?);
+        if lease.binding != update.binding || changed_by_others(lease, epoch) > update.base_version {
+            return None;
+        }
+        (lease.state, lease.state_since) = (state, self.time);
+        Some(record)
+    }
+
+    /// A client on a port asks for it. It gets it once the lease of the client before is over.
+    fn claimed(&self, update: &LeaseUpdate, mut record: ReservationRecord) -> Option<ReservationRecord> {
+        if !record.is_port() || update.base_version != record.shared.since {
+            return None;
+        }
+        let duid = update.binding.duid.clone();
+        let is_in_use =
+            record.shared.lease.as_ref().is_some_and(|lease| self.time < self.fixed_lease_over(lease));
+        match record.shared.access.clone() {
+            Access::Open => record.allow(Access::Only(duid), self.applied),
+            Access::Paused(last) if last == duid => record.allow(Access::Only(duid), self.applied),
+            Access::Only(last) if last != duid && !is_in_use => {
+                record.stop(self.applied, self.time).claimed_by = Some(duid);
+                record.allow(Access::Paused(last), self.applied);
+            }
+            _ => return None,
+        }
+        Some(record)
+    }
+
+    /// An operator says that nobody has a fixed lease of this address, whatever sessions that are gone may have promised.
+    /// Returns whether that changes anything.
+    pub(in crate::machine) fn end_fixed_by_order(&mut self, prefix: Prefix, out: &mut Applied) -> bool {
+        let Some(mut record) = self.reservations.get(&prefix).cloned() else { return false };
+        if let Some(former) = record.wait.as_mut().and_then(|wait| wait.former.as_mut()) {
+            former.is_overridden = true;
+        }
+        if let Some(lease) =
+            record.shared_mut().lease.as_mut().filter(|lease| lease.state != LeaseState::Released)
+        {
+            let lease = Arc::make_mut(lease);
+            (lease.state, lease.state_since) = (LeaseState::Released, self.time);
+        }
+        let changes = self.reservations.get(&prefix) != Some(&record);
+        if changes {
+            self.reservations.put(record, out);
+        }
+        changes
+    }
+
+    /// The lease of a reservation as operators are shown it. No log entry marks one as expired.
+    #[must_use]
+    pub fn fixed_lease(&self, reservation: &Reservation) -> Option<Arc<Lease>> {
+        let mut lease = reservation.lease.clone()?;
+        let over = self.fixed_lease_over(&lease);
+        if lease.state == LeaseState::Active && over <= self.time {
+            let lease = Arc::make_mut(&mut lease);
+            (lease.state, lease.state_since) = (LeaseState::Expired, over);
+        }
+        Some(lease)
+    }
+}
+
+/// The log index of the last promise by another session than this one.
+fn changed_by_others(lease: &Lease, epoch: Epoch) -> LogIndex {
+    if lease.epoch == epoch { lease.others_version } else { lease.version }
+}
+
+/// Whether only the times of the lease differ. Every frontend knows every reservation, so they are spared these.
+fn is_only_renewed(old: &Reservation, new: &Reservation) -> bool {
+    let is_same = |(old, new): (&Lease, &Lease)| {
+        (&old.binding, old.state, old.state_since, &old.extra)
+            == (&new.binding, new.state, new.state_since, &new.extra)
+    };
+    (&old.access, old.bounds) == (&new.access, new.bounds)
+        && old.lease.as_deref().zip(new.lease.as_deref()).is_some_and(is_same)
+}

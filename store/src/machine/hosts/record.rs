@@ -1,0 +1,116 @@
+//! The store's record of a reservation, and its row.
+
+use leasehold_proto::convert::ConvertError;
+use leasehold_proto::host::{Access, Reservation};
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::v1;
+use leasehold_proto::words::{Duid, LinkId, LogIndex};
+use std::sync::Arc;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::machine) struct ReservationRecord {
+    /// The part that frontends know.
+    pub(super) shared: Arc<Reservation>,
+    /// The link of its host, or of the last one.
+    pub(super) link: LinkId,
+    /// Since which log index sessions may have given it to anybody.
+    pub(super) given_since: Option<LogIndex>,
+    /// Set until its host has it for good, or the reservation has ended.
+    pub(super) wait: Option<Box<Wait>>,
+}
+
+/// Whose promises a reservation waits for.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Wait {
+    /// The log index at which pools lost it. `None` once they have nothing there.
+    pub(super) taken_from_pools: Option<LogIndex>,
+    pub(super) former: Option<Former>,
+    /// The client on the host's port that gets it next.
+    pub(super) claimed_by: Option<Duid>,
+}
+
+/// Sessions may have given it as a fixed lease to somebody who is not to have it any more.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Former {
+    /// The earliest `since` of the reservation under which they did.
+    pub(super) since: LogIndex,
+    /// When they were told to stop.
+    pub(super) stopped_at: ClusterTime,
+    /// `None`: on several links.
+    pub(super) link: Option<LinkId>,
+    /// An operator has said that sessions which are gone count for nothing.
+    pub(super) is_overridden: bool,
+}
+
+impl ReservationRecord {
+    pub(super) fn shared_mut(&mut self) -> &mut Reservation {
+        Arc::make_mut(&mut self.shared)
+    }
+
+    /// Sets who may be given it, from log index `at` on.
+    pub(super) fn allow(&mut self, access: Access, at: LogIndex) {
+        let is_given = match access {
+            Access::Only(_) => true,
+            Access::Open => !self.is_port(),
+            Access::Nobody | Access::Paused(_) => false,
+        };
+        self.given_since = self.given_since.or(is_given.then_some(at));
+        self.shared_mut().access = access;
+    }
+
+    /// Has sessions stop giving it, and begins the wait for what they have promised.
+    pub(super) fn stop(&mut self, at: LogIndex, now: ClusterTime) -> &mut Wait {
+        self.allow(Access::Nobody, at);
+        let before = std::mem::replace(&mut self.shared_mut().since, at);
+        let wait = self.wait.get_or_insert_default();
+        let link = Some(self.link).filter(|link| wait.former.is_none_or(|former| former.link == Some(*link)));
+        let since = wait.former.map_or(before, |former| former.since);
+        wait.former = self.given_since.map(|_| Former { since, stopped_at: now, link, is_overridden: false });
+        wait.claimed_by = None;
+        wait
+    }
+
+    pub(super) fn is_port(&self) -> bool {
+        self.shared.host.as_ref().is_some_and(|key| key.is_port())
+    }
+
+    pub(in crate::machine) fn to_row(&self) -> v1::ReservationRow {
+        let wait = |wait: &Wait| v1::ReservationWait {
+            taken_from_pools: wait.taken_from_pools.map(|index| index.0),
+            stopped_at_ms: wait.former.map(|former| former.stopped_at.as_millis()),
+            former_since: wait.former.map_or(0, |former| former.since.0),
+            former_link: wait.former.and_then(|former| former.link).map(|link| link.0),
+            overridden: wait.former.is_some_and(|former| former.is_overridden),
+            claimed_by: wait.claimed_by.as_ref().map(|duid| duid.as_bytes().to_vec()),
+        };
+        v1::ReservationRow {
+            reservation: Some(self.shared.as_ref().into()),
+            link: self.link.0,
+            given_since: self.given_since.map(|index| index.0),
+            wait: self.wait.as_deref().map(wait),
+        }
+    }
+
+    pub(super) fn from_row(row: &v1::ReservationRow) -> Result<Self, ConvertError> {
+        let wait = |wait: &v1::ReservationWait| -> Result<_, ConvertError> {
+            Ok(Box::new(Wait {
+                taken_from_pools: wait.taken_from_pools.map(LogIndex),
+                former: wait.stopped_at_ms.map(|ms| Former {
+                    since: LogIndex(wait.former_since),
+                    stopped_at: ClusterTime::from_millis(ms),
+                    link: wait.former_link.map(LinkId),
+                    is_overridden: wait.overridden,
+                }),
+                claimed_by: wait.claimed_by.as_deref().map(Duid::new).transpose()?,
+            }))
+        };
+        Ok(Self {
+            shared: Arc::new(
+                row.reservation.as_ref().ok_or(ConvertError::Missing("reservation"))?.try_into()?,
+            ),
+            link: LinkId(row.link),
+            given_since: row.given_since.map(LogIndex),
+            wait: row.wait.as_ref().map(wait).transpose()?,
+        })
+    }
+}

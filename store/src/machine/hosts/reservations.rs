@@ -1,0 +1,230 @@
+//! The table of reservations, and the rounds in which those that wait are looked at.
+
+use super::record::ReservationRecord;
+use crate::machine::outcome::{Applied, Audience};
+use crate::machine::records::Records;
+use crate::machine::{Machine, STEP_MAX};
+use leasehold_proto::convert::{self, ConvertError};
+use leasehold_proto::host::{Access, FixedBounds, HostEvent, Lengths, Reservation};
+use leasehold_proto::session::StoreEvent;
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::v1;
+use leasehold_proto::words::{Epoch, LogIndex, Prefix};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Bound, Deref};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The pause between two rounds, for each reservation that waits. So rounds take about a hundredth of the time.
+const PAUSE_FOR_EACH: Duration = Duration::from_micros(100);
+
+/// The reservations. They are read as a map. Two overlap only while one of them ends.
+#[derive(Debug, Default)]
+pub(in crate::machine) struct ReservationTable {
+    records: Records<Prefix, ReservationRecord>,
+    lengths: Lengths,
+    waiting: BTreeSet<Prefix>,
+    /// The largest bounds that a reservation ever had.
+    bounds_max: Option<FixedBounds>,
+    /// The log index of the configuration in force.
+    network_index: LogIndex,
+    /// The last reservation that the present round has looked at.
+    looked_at: Option<Prefix>,
+    next_round: ClusterTime,
+    /// When a round may next find something to do. Not replicated: it only has the leader send an entry.
+    wanted: ClusterTime,
+}
+
+impl Deref for ReservationTable {
+    type Target = BTreeMap<Prefix, ReservationRecord>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.records
+    }
+}
+
+impl ReservationTable {
+    /// Stores a record, and tells all sessions.
+    pub(super) fn put(&mut self, record: ReservationRecord, out: &mut Applied) {
+        out.tell(Audience::Everyone, StoreEvent::Host(HostEvent::Reservation(Arc::clone(&record.shared))));
+        self.put_untold(record);
+    }
+
+    /// Stores a record in which nothing has changed that frontends go by.
+    pub(super) fn put_untold(&mut self, record: ReservationRecord) {
+        self.bounds_max = Some(record.shared.bounds.at_least(self.bounds_max.unwrap_or(FixedBounds::ZERO)));
+        self.index(&record);
+        self.records.insert(record.shared.prefix, record);
+    }
+
+    pub(super) fn remove(&mut self, prefix: Prefix, out: &mut Applied) {
+        if self.records.remove(&prefix).is_some() {
+            self.lengths.remove(prefix);
+            self.waiting.remove(&prefix);
+            out.tell(Audience::Everyone, StoreEvent::Host(HostEvent::ReservationEnded(prefix)));
+        }
+    }
+
+    fn index(&mut self, record: &ReservationRecord) {
+        let prefix = record.shared.prefix;
+        if !self.records.contains_key(&prefix) {
+            self.lengths.add(prefix);
+        }
+        if record.wait.is_some() {
+            self.waiting.insert(prefix);
+        } else {
+            self.waiting.remove(&prefix);
+        }
+    }
+
+    /// The reservations that have one of the addresses from `first` to `last`.
+    pub(in crate::machine) fn among(
+        &self,
+        first: u128,
+        last: u128,
+    ) -> impl Iterator<Item = &ReservationRecord> {
+        let around = self.lengths.around(Prefix::address(first)).filter_map(|outer| self.records.get(&outer));
+        around.chain(
+            self.records.range(Prefix::address(first)..=Prefix::address(last)).map(|(_, record)| record),
+        )
+    }
+
+    pub(in crate::machine) fn overlapping(&self, prefix: Prefix) -> impl Iterator<Item = &ReservationRecord> {
+        self.among(prefix.bits(), prefix.last_bits())
+    }
+
+    /// Whether no correct session can have leased this from a pool, since all have read of a reservation there.
+    pub(in crate::machine) fn bars(&self, prefix: Prefix) -> bool {
+        self.overlapping(prefix)
+            .any(|record| record.wait.as_ref().is_none_or(|wait| wait.taken_from_pools.is_none()))
+    }
+
+    pub(super) fn bounds_max(&self) -> Option<FixedBounds> {
+        self.bounds_max
+    }
+
+    pub(super) fn network_index(&self) -> LogIndex {
+        self.network_index
+    }
+
+    pub(super) fn network_changed(&mut self, at: LogIndex) {
+        self.network_index = at;
+    }
+
+    /// The reservations that this log entry is to look at. [`ReservationTable::looked`] has to follow if there is a list.
+    pub(super) fn next_to_look_at(&mut self, now: ClusterTime) -> Option<Vec<Prefix>> {
+        if self.looked_at.is_none() {
+            if self.waiting.is_empty() || now < self.next_round {
+                return None;
+            }
+            self.wanted = ClusterTime::NEVER;
+        }
+        Some(self.waiting.range(above(self.looked_at)).copied().take(STEP_MAX).collect())
+    }
+
+    pub(super) fn looked(&mut self, at: &[Prefix], now: ClusterTime) {
+        self.looked_at = at.get(STEP_MAX - 1).copied();
+        self.next_round = now + PAUSE_FOR_EACH * u32::try_from(self.waiting.len()).unwrap_or(u32::MAX);
+    }
+
+    /// Notes that a wait may be over at this moment.
+    pub(super) fn want_round(&mut self, at: ClusterTime) {
+        self.wanted = self.wanted.min(at);
+    }
+
+    /// When the rounds need a log entry.
+    pub(in crate::machine) fn next_due(&self, now: ClusterTime) -> Option<ClusterTime> {
+        let next = Some(self.wanted.max(self.next_round))
+            .filter(|at| *at < ClusterTime::NEVER && !self.waiting.is_empty());
+        self.looked_at.map(|_| now).or(next)
+    }
+
+    /// The part of the cluster's row that is about reservations. A cluster that never had one has none.
+    pub(in crate::machine) fn to_row(&self) -> Option<v1::ReservationsState> {
+        let (autonomy_ms_max, valid_secs_max) = self.bounds_max?.to_wire();
+        Some(v1::ReservationsState {
+            autonomy_ms_max,
+            valid_secs_max,
+            network_index: self.network_index.0,
+            looked_at: self.looked_at.map(Into::into),
+            next_round_ms: self.next_round.as_millis(),
+        })
+    }
+
+    pub(in crate::machine) fn read_state(&mut self, row: &v1::ReservationsState) -> Result<(), ConvertError> {
+        self.bounds_max = Some(FixedBounds::from_wire(row.autonomy_ms_max, row.valid_secs_max));
+        self.network_index = LogIndex(row.network_index);
+        self.looked_at = row.looked_at.as_ref().map(convert::prefix).transpose()?;
+        self.next_round = ClusterTime::from_millis(row.next_round_ms);
+        Ok(())
+    }
+
+    /// Adds a record as its row has it.
+    pub(in crate::machine) fn read(&mut self, row: &v1::ReservationRow) -> Result<(), ConvertError> {
+        let record = ReservationRecord::from_row(row)?;
+        self.index(&record);
+        self.records.read(record.shared.prefix, record);
+        Ok(())
+    }
+
+    /// Takes sessions and log indexes of an old cluster out of a record that was read.
+    pub(in crate::machine) fn detach(&mut self, prefix: Prefix, applied: LogIndex) {
+        let Some(mut record) = self.records.get(&prefix).cloned() else { return };
+        record.given_since = record.given_since.map(|_| applied);
+        if let Some(wait) = &mut record.wait {
+            wait.taken_from_pools = wait.taken_from_pools.map(|_| applied);
+            wait.former.iter_mut().for_each(|former| former.since = applied);
+        } else if record.is_port() && record.shared.access == Access::Open {
+            // A client may have claimed it after the export.
+            record.stop(applied, ClusterTime::ZERO);
+        }
+        let shared = record.shared_mut();
+        if let Some(lease) = shared.lease.as_mut().map(Arc::make_mut) {
+            lease.born = if lease.born < shared.since { LogIndex(0) } else { applied };
+            (lease.epoch, lease.version, lease.others_version) = (Epoch::NONE, applied, LogIndex(0));
+        }
+        shared.since = applied;
+        self.network_index = applied;
+        self.put_untold(record);
+    }
+
+    pub(in crate::machine) fn take_changed(&mut self) -> BTreeSet<Prefix> {
+        self.records.take_changed()
+    }
+}
+
+fn above(prefix: Option<Prefix>) -> (Bound<Prefix>, Bound<Prefix>) {
+    (prefix.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded)
+}
+
+impl Machine {
+    /// The reservations that overlap with an address or prefix.
+    pub fn reservations_at(&self, prefix: Prefix) -> impl Iterator<Item = &Arc<Reservation>> {
+        self.reservations.overlapping(prefix).map(|record| &record.shared)
+    }
+
+    /// The reservation of exactly this address or prefix.
+    #[must_use]
+    pub fn reservation(&self, prefix: Prefix) -> Option<&Arc<Reservation>> {
+        self.reservations.get(&prefix).map(|record| &record.shared)
+    }
+
+    /// The reservations after one, in order. The caller holds a lock, so read them in pieces.
+    pub fn reservations_above(&self, after: Option<Prefix>) -> impl Iterator<Item = &Arc<Reservation>> {
+        self.reservations.range(above(after)).map(|(_, record)| &record.shared)
+    }
+
+    /// The same for those that wait to begin, to end, or to go to another client.
+    pub fn waiting_reservations_above(
+        &self,
+        after: Option<Prefix>,
+    ) -> impl Iterator<Item = &Arc<Reservation>> {
+        self.reservations.waiting.range(above(after)).filter_map(|prefix| self.reservation(*prefix))
+    }
+
+    /// Whether a reservation is one of these.
+    #[must_use]
+    pub fn reservation_waits(&self, prefix: Prefix) -> bool {
+        self.reservations.waiting.contains(&prefix)
+    }
+}

@@ -1,0 +1,110 @@
+//! R10: how a reservation begins, goes to another host, and ends. `obstacles` says when a wait is over.
+
+use super::record::{ReservationRecord, Wait};
+use crate::machine::Machine;
+use crate::machine::outcome::Applied;
+use leasehold_proto::host::{Access, FixedBounds, Host, Reservation};
+use leasehold_proto::lease::LeaseState;
+use leasehold_proto::lifetimes::LifetimeWish;
+use leasehold_proto::words::{Duid, Prefix};
+use std::sync::Arc;
+
+impl Machine {
+    /// Reserves the addresses and prefixes of a host. None of them is another host's.
+    pub(super) fn reserve_for(&mut self, host: &Host, out: &mut Applied) {
+        let Some(network) = self.network.clone() else { return };
+        let Some(link) = network.link_named(host.key.link()).map(|link| link.id) else { return };
+        for &prefix in &host.fixed {
+            let mut record = self.reservations.get(&prefix).cloned().unwrap_or_else(|| {
+                let (since, bounds) = (self.applied, FixedBounds::ZERO);
+                let shared =
+                    Reservation { prefix, host: None, access: Access::Nobody, since, bounds, lease: None };
+                let wait = Wait { taken_from_pools: Some(since), ..Wait::default() };
+                ReservationRecord {
+                    shared: Arc::new(shared),
+                    link,
+                    given_since: None,
+                    wait: Some(Box::new(wait)),
+                }
+            });
+            record.link = link;
+            let shared = record.shared_mut();
+            shared.host = Some(host.key.clone());
+            shared.bounds = shared
+                .bounds
+                .at_least(network.fixed_terms(host, link, prefix, LifetimeWish::default()).bounds);
+            let record = self.advanced(&record).unwrap_or(record);
+            if self.reservations.get(&prefix) != Some(&record) {
+                self.reservations.put(record, out);
+            }
+        }
+    }
+
+    /// Begins to end the reservations of a host, except those of `new`, which has the same key.
+    pub(super) fn end_reservations(&mut self, old: &Host, new: Option<&Host>, out: &mut Applied) {
+        for prefix in old.fixed.iter().filter(|prefix| new.is_none_or(|new| !new.fixed.contains(prefix))) {
+            let Some(mut record) = self.reservations.get(prefix).cloned() else { continue };
+            record.stop(self.applied, self.time);
+            record.shared_mut().host = None;
+            self.reservations.put(record, out);
+        }
+    }
+
+    /// Looks at some of the reservations that wait. `has_news`: this entry may have ended a wait.
+    pub(in crate::machine) fn settle_reservations(&mut self, has_news: bool, out: &mut Applied) {
+        if self.restoring {
+            return;
+        }
+        if has_news {
+            self.reservations.want_round(self.time);
+        }
+        let Some(prefixes) = self.reservations.next_to_look_at(self.time) else { return };
+        for &prefix in &prefixes {
+            let Some(record) = self.reservations.get(&prefix) else { continue };
+            let obstacle = self.obstacles(record).next().map(|(_, until)| until);
+            if obstacle.is_none() && record.shared.host.is_none() {
+                self.reservations.remove(prefix, out);
+                // Another reservation may have waited for this one.
+                self.reservations.want_round(self.time);
+            } else if let Some(record) = self.advanced(record) {
+                self.reservations.put(record, out);
+            }
+            if let Some(until) = obstacle.filter(|until| *until > self.time) {
+                self.reservations.want_round(until);
+            }
+        }
+        self.reservations.looked(&prefixes, self.time);
+    }
+
+    /// The record of a reservation that waits for its host, if more clients may be given it now.
+    fn advanced(&self, record: &ReservationRecord) -> Option<ReservationRecord> {
+        let wait = record.wait.as_deref().filter(|_| record.shared.host.is_some())?;
+        if self.obstacles(record).next().is_some() {
+            // The client that has it anyway need not wait for itself, if it is the host.
+            let holder =
+                self.present_holder(&record.shared).filter(|_| record.shared.access == Access::Nobody)?;
+            let mut record = record.clone();
+            record.allow(Access::Only(holder.clone()), self.applied);
+            return Some(record);
+        }
+        let mut record = ReservationRecord { wait: None, ..record.clone() };
+        if !matches!(record.shared.access, Access::Only(_)) {
+            record.given_since = None;
+        }
+        let access = match (&record.shared.access, &wait.claimed_by) {
+            (Access::Only(duid), _) | (_, Some(duid)) if record.is_port() => Access::Only(duid.clone()),
+            _ => Access::Open,
+        };
+        record.allow(access, self.applied);
+        let shared = record.shared_mut();
+        shared.lease.take_if(|lease| lease.born < shared.since);
+        Some(record)
+    }
+
+    /// The one client that may have a promise of a reserved address.
+    fn present_holder<'m>(&'m self, reservation: &'m Reservation) -> Option<&'m Duid> {
+        let of_pool =
+            |prefix: Prefix| self.leases.get(&prefix).filter(|lease| lease.state == LeaseState::Active);
+        reservation.lease.as_ref().or_else(|| of_pool(reservation.prefix)).map(|lease| &lease.binding.duid)
+    }
+}
