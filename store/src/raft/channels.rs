@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use leasehold_proto::v1::raft_client::RaftClient;
 use openraft::network::RaftNetworkFactory;
@@ -94,11 +95,14 @@ impl NodeChannels {
         self.inner.listed.iter().find(|listed| listed.name == node.name).unwrap_or(node).clone()
     }
 
-    /// A node says where it is reached. It has moved if this is not where this node's list has it, and this list is read
-    /// only at the next start.
-    pub(crate) fn is_at(&self, name: &str, address: &str) {
-        let listed = self.inner.listed.iter().find(|listed| listed.name == name);
-        let has_moved = !address.is_empty() && listed.is_some_and(|listed| listed.address != address);
+    /// A node says where it is reached. It has moved if it listens there, and not where this node's list has it: that list
+    /// is read only at the next start. A node behind NAT names an address that is of no use here.
+    pub(crate) async fn is_at(&self, name: &str, address: &str) {
+        let other = self.inner.listed.iter().find(|listed| listed.name == name && listed.address != address);
+        let has_moved = match other {
+            Some(listed) => has_moved(&listed.address, address).await,
+            None => false,
+        };
         let mut told = self.inner.told.lock().unwrap_or_else(PoisonError::into_inner);
         if !has_moved {
             told.remove(name);
@@ -133,6 +137,22 @@ impl NodeChannels {
     }
 }
 
+async fn has_moved(listed: &str, told: &str) -> bool {
+    // A node may call others a moment before it listens.
+    for _ in 0..5 {
+        if listens(told).await {
+            return !listens(listed).await;
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    false
+}
+
+async fn listens(address: &str) -> bool {
+    let connecting = tokio::net::TcpStream::connect(address);
+    matches!(tokio::time::timeout(Duration::from_secs(2), connecting).await, Ok(Ok(_)))
+}
+
 pub(super) fn client_of(channel: Channel) -> RaftClient<Channel> {
     RaftClient::new(channel)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
@@ -152,5 +172,22 @@ impl RaftNetworkFactory<Types> for NodeChannels {
 
     async fn new_snapshot_client(&mut self, target: u64, node: &NodeAddress) -> Peer {
         Peer::new(self.clone(), target, node, Purpose::Snapshot)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_node_that_is_reached_where_the_list_has_it_has_not_moved() {
+        let listeners = [(); 3].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+        let [one, other, nobody] =
+            listeners.each_ref().map(|listener| listener.local_addr().unwrap().to_string());
+        let [_one, _other, closed] = listeners;
+        drop(closed);
+        assert!(!has_moved(&one, &nobody).await, "it is behind NAT");
+        assert!(!has_moved(&one, &other).await, "its private address is another machine's here");
+        assert!(has_moved(&nobody, &one).await);
     }
 }

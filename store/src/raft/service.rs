@@ -336,7 +336,9 @@ impl<R: Replicated> RaftApi for RaftService<R> {
         let (membership, leader) = metrics::membership_and_leader(&self.inner.raft);
         // Another process may have the name of a member.
         if membership.get_node(&message.raft_id).is_some_and(|member| member.name == message.name) {
-            self.inner.channels.is_at(&message.name, &message.address);
+            let (channels, name, address) =
+                (self.inner.channels.clone(), message.name.clone(), message.address.clone());
+            tokio::spawn(async move { channels.is_at(&name, &address).await });
         }
         // openraft goes on naming the last leader. It may have come back without its data, and be the node that asks.
         let leader = leader.filter(|_| !self.inner.leader_lost.load(Ordering::Relaxed));
