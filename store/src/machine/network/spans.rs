@@ -99,8 +99,8 @@ impl PoolState {
         }
     }
 
-    /// Leases of another pool come here, which lost them at log index `at`. A session that has not read so goes by the
-    /// spans of that pool.
+    /// Leases of another pool come here, which lost them at log index `at`. A session that has not read of that goes by
+    /// the spans of that pool.
     pub(super) fn take_spans_of(&mut self, former: Spans, at: LogIndex) {
         let since = self.unread.map_or(at, |unread| unread.since.max(at));
         self.unread = Some(Unread { largest: self.spans_unread().largest(former), since });

@@ -121,6 +121,11 @@ fn r6_a_session_that_is_proven_gone_is_forgotten_though_renewals_go_on() {
     lab.promise(crashed, address(0x10), 1).unwrap();
     let known = lab.lease(address(0x10)).acked_until;
     let again = lab.open_on("a", Some(HostProof { holding: 2, ..host }));
+    // A declaration that is taken back leaves the proof as it was.
+    lab.apply(vec![
+        Command::DeclareDown { frontend: frontend("a"), newest: again },
+        Command::WithdrawDown { frontend: frontend("a") },
+    ]);
     for _ in 0..2 * VALID_SECS / 30 {
         assert!(lab.now() > known || lab.machine.session(crashed).is_some(), "its promise may be in force");
         lab.pass(30);
