@@ -8,13 +8,14 @@ use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use leasehold_frontend::codec::wire::{msg, opt};
 use leasehold_frontend::engine::admission::{Admission, Arrival, Bounds};
 use leasehold_frontend::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
+use leasehold_proto::host::{Access, FixedBounds, Host, HostEvent, Reservation};
 use leasehold_proto::network::{Network, fill_defaults};
 use leasehold_proto::session::{
     BatchOutcome, FromStore, LoadChunk, RangeRecord, StoreEvent, StreamEntry, ToStore, Welcome,
 };
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Epoch, FrontendId, LogIndex, PoolId, RangeId, UpdateSeq};
+use leasehold_proto::words::{Epoch, FrontendId, LogIndex, PoolId, Prefix, RangeId, UpdateSeq};
 use std::hint::black_box;
 use std::net::Ipv6Addr;
 use std::sync::Arc;
@@ -154,11 +155,16 @@ fn option(out: &mut Vec<u8>, code: u16, data: &[u8]) {
     out.extend(data);
 }
 
+fn duid(client: u32) -> [u8; 14] {
+    let [a, b, c, d] = client.to_be_bytes();
+    [0, 1, 0, 1, 0x2a, 0x2b, 0x2c, 0x2d, 2, 0, a, b, c, d]
+}
+
 /// A message as dhclient would send it.
 fn message(kind: u8, client: u32, to_server: bool, address: Option<[u8; 16]>) -> Vec<u8> {
-    let [a, b, c, d] = client.to_be_bytes();
+    let [_, b, c, d] = client.to_be_bytes();
     let mut out = vec![kind, b, c, d];
-    option(&mut out, opt::CLIENT_ID, &[0, 1, 0, 1, 0x2a, 0x2b, 0x2c, 0x2d, 2, 0, a, b, c, d]);
+    option(&mut out, opt::CLIENT_ID, &duid(client));
     if to_server {
         option(&mut out, opt::SERVER_ID, SERVER_DUID);
     }
@@ -222,16 +228,46 @@ fn packet_path(c: &mut Criterion) {
     });
 
     let mut holding = engine();
-    let mut sink = Sink::default();
-    let renews: Vec<_> = (0..CLIENTS)
-        .map(|n| {
-            handle(&mut holding, &requests[n as usize], &mut sink);
-            let address = given(&sink.buffer);
-            message(msg::RENEW, n, true, Some(address))
-        })
-        .collect();
+    let renews = renews_of(&mut holding, 0..CLIENTS);
     group.bench_function("renew", |b| b.iter_custom(|rounds| cycle(&mut holding, &renews, rounds)));
     group.finish();
+}
+
+/// The same messages beside a million hosts, and the Renew of a host.
+fn with_hosts(c: &mut Criterion) {
+    const HOSTS: u32 = 1_000_000;
+    let address = |n: u32| Ipv6Addr::new(0x2001, 0xdb8, 1, 0, 7, 0, 0, 0).to_bits() + u128::from(n);
+    let of_host = |n: u32| {
+        let prefix = Prefix::address(address(n));
+        let (link, fixed) = ("lan".into(), vec![prefix.into()]);
+        let raw = v1::Host { name: n.to_string(), link, duid: duid(n).to_vec(), fixed, ..Default::default() };
+        let host = Host::try_from(&raw).expect("a sound host");
+        let (key, bounds) = (Some(host.key.clone()), FixedBounds::from_wire(86_400_000, 172_800));
+        let reservation =
+            Reservation { prefix, host: key, access: Access::Open, since: LogIndex(12), bounds, lease: None };
+        [HostEvent::Host(host.into()), HostEvent::Reservation(reservation.into())].map(StoreEvent::Host)
+    };
+    let mut engine = engine();
+    let events = (CLIENTS..CLIENTS + HOSTS).flat_map(of_host).collect();
+    engine.apply(NOW, FromStore::Entry(StreamEntry { index: LogIndex(12), events }), &mut Sink::default());
+    let mut group = c.benchmark_group("million_hosts");
+    let solicits: Vec<_> = (0..CLIENTS).map(|n| message(msg::SOLICIT, n, false, None)).collect();
+    group.bench_function("solicit", |b| b.iter_custom(|rounds| cycle(&mut engine, &solicits, rounds)));
+    let renews = renews_of(&mut engine, 0..CLIENTS);
+    group.bench_function("renew", |b| b.iter_custom(|rounds| cycle(&mut engine, &renews, rounds)));
+    let renews = renews_of(&mut engine, (0..CLIENTS).map(|n| CLIENTS + n * (HOSTS / CLIENTS)));
+    group.bench_function("renew_of_a_host", |b| b.iter_custom(|rounds| cycle(&mut engine, &renews, rounds)));
+    group.finish();
+}
+
+/// Gives clients their addresses, and returns their Renews.
+fn renews_of(engine: &mut Engine, clients: impl Iterator<Item = u32>) -> Vec<Vec<u8>> {
+    let mut sink = Sink::default();
+    let renew = |n| {
+        handle(engine, &message(msg::REQUEST, n, true, None), &mut sink);
+        message(msg::RENEW, n, true, Some(given(&sink.buffer)))
+    };
+    clients.map(renew).collect()
 }
 
 /// The cost of putting one message into a queue in which a thousand wait, and of taking one out.
@@ -266,5 +302,5 @@ fn given(reply: &[u8]) -> [u8; 16] {
     lease.bits.to_be_bytes()
 }
 
-criterion_group!(benches, packet_path, admission);
+criterion_group!(benches, packet_path, with_hosts, admission);
 criterion_main!(benches);

@@ -139,7 +139,7 @@ Next, for each node and person: leasehold certs issue --dir {} --role store|fron
                 (file, ..) => (authority.revoke(&file.unwrap_or_default())?, String::new()),
             };
             format!(
-                "Revoked {what}{who}.\nCopy {} to every node, in place of the list there: within seconds the node ends connections made with it and takes no new ones, without a restart.",
+                "Revoked {what}{who}.\nCopy {} to every node, in place of the list there: within seconds the node ends connections made with it and takes no new ones, without a restart.\nA frontend with a revoked certificate goes on answering clients until its autonomy ends: stop it, too.",
                 authority.crl_file().display()
             )
         }

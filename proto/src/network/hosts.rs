@@ -32,13 +32,13 @@ impl Network {
     /// A host of the network file.
     #[must_use]
     pub fn host_named(&self, name: &str) -> Option<&Arc<Host>> {
-        self.hosts.get(*self.places.host_names.get(name)?)
+        self.hosts.get(*self.positions.host_names.get(name)?)
     }
 
     /// The same by its key.
     #[must_use]
     pub fn host_with(&self, key: &HostKey) -> Option<&Arc<Host>> {
-        self.hosts.get(*self.places.host_keys.get(key)?)
+        self.hosts.get(*self.positions.host_keys.get(key)?)
     }
 
     /// Whether frontends of the first release would misread it. Their hosts have only a DUID and options, and each of their
@@ -56,26 +56,27 @@ impl Network {
     /// A link by its name.
     #[must_use]
     pub fn link_named(&self, name: &str) -> Option<&Link> {
-        self.links.get(*self.places.link_names.get(name)?)
+        self.links.get(*self.positions.link_names.get(name)?)
     }
 
     /// A link whose on-link prefixes overlap with an address or prefix.
     #[must_use]
     pub fn link_at(&self, prefix: Prefix) -> Option<&Link> {
-        let (on_link, at) = self.places.on_link.range(..=Prefix::address(prefix.last_bits())).next_back()?;
+        let (on_link, at) =
+            self.positions.on_link.range(..=Prefix::address(prefix.last_bits())).next_back()?;
         self.links.get(*at).filter(|_| on_link.overlaps(prefix))
     }
 
     /// The pools that overlap with an address or prefix.
     pub fn pools_at(&self, prefix: Prefix) -> impl Iterator<Item = &Pool> {
-        let before_end = self.places.pool_starts.range(..=prefix.last_bits()).rev();
+        let before_end = self.positions.pool_starts.range(..=prefix.last_bits()).rev();
         before_end
             .filter_map(|(_, at)| self.pools.get(*at))
             .take_while(move |pool| pool.geometry.last_bits() >= prefix.bits())
     }
 
     fn pools_on(&self, link: LinkId) -> impl Iterator<Item = &Pool> {
-        self.places.pools_of_links.get(&link).into_iter().flatten().filter_map(|at| self.pools.get(*at))
+        self.positions.pools_of_links.get(&link).into_iter().flatten().filter_map(|at| self.pools.get(*at))
     }
 
     /// Whether a frontend answers clients of a link. All relationships serve a link without pools.
@@ -114,7 +115,7 @@ impl Network {
     }
 
     fn terms_without_pool(&self, link: LinkId, prefix: Prefix) -> FixedTerms {
-        let of_link = self.places.links.get(&link).and_then(|at| self.wire.links.get(*at)?.lifetimes);
+        let of_link = self.positions.links.get(&link).and_then(|at| self.wire.links.get(*at)?.lifetimes);
         let pool = defaults::silent_pool(prefix.kind(), [of_link, self.wire.lifetimes]);
         let bounds = FixedBounds::from_wire(pool.autonomy_ms, pool.valid_lifetime_secs);
         let v1::Lifetimes { t1_permille, t2_permille, .. } = pool.lifetimes.unwrap_or_default();

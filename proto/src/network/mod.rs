@@ -15,7 +15,7 @@ mod hosts;
 pub mod keys;
 mod limits;
 mod options;
-mod places;
+mod positions;
 
 pub use crate::v1::{Answering, BucketMode, ClientField};
 pub(crate) use check::option_values;
@@ -31,7 +31,7 @@ use crate::lifetimes::Timing;
 use crate::pool::Pool;
 use crate::v1;
 use crate::words::{Duid, FrontendId, LinkId, PoolId, Prefix, RelationshipId};
-use places::Places;
+use positions::Positions;
 use std::sync::Arc;
 
 /// A checked configuration. Links, pools and relationships stand in the order of the file.
@@ -64,7 +64,7 @@ pub struct Network {
     /// Set in a network as written that leaves relationships to the store. Its pools without a relationship have
     /// relationship number 0. A concrete network, as frontends get it, has no `auto`.
     pub auto: Option<Auto>,
-    places: Places,
+    positions: Positions,
     wire: v1::Network,
 }
 
@@ -201,18 +201,18 @@ impl Network {
     /// A link by number.
     #[must_use]
     pub fn link(&self, id: LinkId) -> Option<&Link> {
-        self.links.get(*self.places.links.get(&id)?)
+        self.links.get(*self.positions.links.get(&id)?)
     }
 
     /// A pool generation by number.
     #[must_use]
     pub fn pool(&self, id: PoolId) -> Option<&Pool> {
-        self.pools.get(*self.places.pools.get(&id)?)
+        self.pools.get(*self.positions.pools.get(&id)?)
     }
 
     /// A relationship by number.
     #[must_use]
     pub fn relationship(&self, id: RelationshipId) -> Option<&Relationship> {
-        self.relationships.get(*self.places.relationships.get(&id)?)
+        self.relationships.get(*self.positions.relationships.get(&id)?)
     }
 }

@@ -17,6 +17,9 @@ use std::time::Duration;
 
 /// A session that reports no client may be accused only after it has been connected for this long.
 const REPORTS_COUNT_AFTER: Duration = Duration::from_secs(2);
+/// A frontend that stops serving has this long to get its last leases committed. Its partner answers the messages of the
+/// last two seconds once more, and would give these clients second leases.
+const TELLS_WITHIN: Duration = Duration::from_millis(100);
 
 impl Hub {
     /// Takes a session's heartbeat. If the session was superseded or closed, its heartbeat says nothing about the
@@ -33,7 +36,11 @@ impl Hub {
             if heartbeat.serving {
                 self.liveness.heard(frontend, now);
             } else if !self.is_reloading(now, id) {
-                self.liveness.lost(frontend);
+                if heartbeat.dirty_leases > 0 {
+                    self.liveness.expect(frontend, now + TELLS_WITHIN);
+                } else {
+                    self.liveness.lost(frontend);
+                }
             }
             self.judge_interfaces(now, frontend, &heartbeat.interfaces);
             self.judge_reports(now, frontend, &heartbeat);

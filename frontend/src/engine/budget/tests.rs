@@ -60,7 +60,7 @@ fn fo_904_the_sentence_says_who_is_served_for_how_long_and_where_room_runs_out_f
     assert_eq!(
         budget.sentence(),
         "The store has been out of reach for 12m. New clients are served from 2 of 2 pools, for 4h at least; homes \
-         has the least room, 30 free, enough for 5m at the pace of late. Known leases are extended for 23h more; then \
+         has the least room, 30 free, enough for 5m at the pace of late. Known leases of homes are extended for 4h more; then \
          they get what is left of the time that the store has acknowledged, for 1d 6h at the longest. The store has \
          still to be told of 7 leases."
     );

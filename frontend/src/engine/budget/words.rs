@@ -115,7 +115,10 @@ impl SurvivalBudget {
             return None;
         }
         let holding = || self.pools.iter().filter(|pool| pool.known.is_some_and(|known| known.active > 0));
-        let extended = holding().map(|pool| pool.autonomy_left).max()?;
+        let first = holding().min_by_key(|pool| pool.autonomy_left)?;
+        let is_alike = holding().all(|pool| pool.autonomy_left == first.autonomy_left);
+        let leases =
+            if is_alike { "Known leases".to_owned() } else { format!("Known leases of {}", first.name) };
         let left = holding().filter_map(|pool| pool.known).map(|known| known.acknowledged_left).max()?;
         let rest = match left {
             Duration::ZERO => "nothing is left of the time that the store has acknowledged".to_owned(),
@@ -124,10 +127,10 @@ impl SurvivalBudget {
                 words(left)
             ),
         };
-        Some(match extended {
-            Duration::ZERO => format!("Known leases are not extended any more: {rest}."),
+        Some(match first.autonomy_left {
+            Duration::ZERO => format!("{leases} are not extended any more: {rest}."),
             Duration::MAX => "Known leases are extended for ever.".to_owned(),
-            span => format!("Known leases are extended for {} more; then {rest}.", words(span)),
+            span => format!("{leases} are extended for {} more; then {rest}.", words(span)),
         })
     }
 

@@ -12,27 +12,21 @@ use super::held::ReplyTerms;
 use super::options::OptionSet;
 use super::parked::Waiting;
 use super::plan::{IaAnswer, Plan};
+use super::second_best::{may_change_server, served};
 use super::turn::other_servers;
 use super::{confirm, decline, legacy, rebind, register, release, renew, reply, request, solicit, traced};
 use crate::codec::wire::opt;
-use crate::codec::{ClientMessage, Discard, MessageKind, TemporaryIa};
+use crate::codec::{Discard, MessageKind, TemporaryIa};
 use crate::engine::leases::{Leases, NoLease};
 use crate::engine::{Cause, ReplySink};
-use leasehold_proto::network::Answering;
 use leasehold_proto::time::Lifetime;
-use leasehold_proto::words::{BindingKey, FrontendId, PoolId};
+use leasehold_proto::words::{BindingKey, PoolId};
 use smallvec::SmallVec;
 use std::cell::{Cell, OnceCell};
 
 /// At most this many leases without a record are asked about for one message (R7). Why two: an honest client has an
 /// address and a prefix.
 const CLAIMS_PER_MESSAGE: u8 = 2;
-
-/// How long a client that could get only part of its leases here waits for the partner. Why: a Solicit comes again after
-/// about one second, and after three (RFC 9915 §15). The partner answers the first of these.
-const LEFT_SOLICITS_MS: u32 = 2500;
-/// The same for a renewal, which comes again after some ten seconds, and after thirty.
-const LEFT_RENEWS_MS: u32 = 20_000;
 
 /// A message that is to be answered, with what is known of its sender. The relationship is not chosen yet.
 #[derive(Clone, Copy)]
@@ -132,12 +126,15 @@ impl<S: ReplySink> Desk<'_, S> {
             Err(Discard::NothingToSay) if message.ias.is_empty() && !temporary.is_empty() => Plan::reply(),
             Err(reason) => return Err(reason),
         };
-        if plan.is_to_ask_soon && !plan.gives_nothing() && self.may_partner_have_more(at, message) {
+        let is_second_best = plan.is_to_ask_soon || self.leases.has_passed_pool();
+        if is_second_best && !plan.gives_nothing() && self.leaves_to_partner(at, sender, cx.client_hash) {
             return Err(Discard::RangesDry);
         }
         // Plan and context are large. They are replaced only for the rare client that another relationship serves.
-        if message.kind == MessageKind::Solicit && plan.gives_nothing() {
-            if let Some((others_plan, others_cx)) = self.ask_others(at, question)? {
+        if message.kind == MessageKind::Solicit
+            && (plan.gives_nothing() || may_change_server(&cx, self.leases, &plan))
+        {
+            if let Some((others_plan, others_cx)) = self.ask_others(at, question, served(&plan))? {
                 plan = others_plan;
                 cx = others_cx;
             } else if may_be_served_elsewhere(at, question) {
@@ -177,40 +174,22 @@ impl<S: ReplySink> Desk<'_, S> {
             // A client that is offered less than it wants solicits on.
             MessageKind::Solicit => !plan.ias.iter().all(IaAnswer::has_live),
             MessageKind::Request => plan.gives_nothing(),
-            _ => false,
+            _ => plan.is_to_ask_soon,
         };
         Ok(Handled::Answered { message_type: plan.message_type, cause, refuses })
     }
 
-    /// The partner may still have what a client lacks here: after a crash, or while the store is out of reach, this
-    /// frontend gets no more ranges. So it leaves such a client to the partner, as far as the client has not waited long.
-    fn may_partner_have_more(&self, at: LinkAndServer<'_>, message: &ClientMessage<'_>) -> bool {
-        let relationship = at.relationship();
-        let patience_ms = match message.kind {
-            MessageKind::Solicit => LEFT_SOLICITS_MS,
-            MessageKind::Renew | MessageKind::Rebind => LEFT_RENEWS_MS,
-            _ => return false,
-        };
-        let serves = |partner: &FrontendId| {
-            let service = self.leases.service_of(partner, at.link_id(), None);
-            // Without the store nobody can say.
-            !self.leases.is_connected() || service.is_live && service.is_link_up
-        };
-        relationship.partner_of(self.leases.frontend()).is_some_and(serves)
-            && relationship.answering != Answering::Any
-            && message.elapsed_ms() < patience_ms
-    }
-
-    /// Asks the other relationships of this frontend on the link when the one that serves the client first has nothing
-    /// for it. Returns the first plan that gives a lease. Errors: one of them may have something soon, so the client
-    /// gets no answer now.
+    /// Asks the other relationships of this frontend on the link when the one that serves the client first has too
+    /// little for it. Returns the plan that serves most IAs, if these are more than `most`. Errors: there is nothing
+    /// now, but one of them may have something soon.
     #[cold]
     fn ask_others<'a, 'm>(
         &mut self,
         at: LinkAndServer<'a>,
         question: Question<'a, 'm>,
+        mut most: usize,
     ) -> Result<Option<(Plan, Context<'a, 'm>)>, Discard> {
-        let mut may_have_presently = false;
+        let (mut best, mut may_have_presently) = (None, false);
         for server in other_servers(at.topology, at.link, at.server) {
             let other = LinkAndServer { server, ..at };
             let cx = self.context(other, question);
@@ -219,16 +198,22 @@ impl<S: ReplySink> Desk<'_, S> {
                 return Err(Discard::RangePending);
             }
             match planned {
-                Ok(plan) if !plan.gives_nothing() => {
+                Ok(plan) if served(&plan) > most => {
                     let name = &other.relationship().name;
-                    self.trace.note(|| format!("{} has nothing for it, {name} has", at.relationship().name));
+                    self.trace.note(|| {
+                        format!("{} has too little for it, {name} has more", at.relationship().name)
+                    });
                     self.trace.tell(|event| traced::server(event, other.relationship()));
-                    return Ok(Some((plan, cx)));
+                    most = served(&plan);
+                    if !may_change_server(&cx, self.leases, &plan) {
+                        return Ok(Some((plan, cx)));
+                    }
+                    best = Some((plan, cx));
                 }
                 outcome => may_have_presently |= matches!(outcome, Err(Discard::RangesDry)),
             }
         }
-        if may_have_presently { Err(Discard::RangesDry) } else { Ok(None) }
+        if may_have_presently && most == 0 { Err(Discard::RangesDry) } else { Ok(best) }
     }
 
     #[inline]

@@ -49,6 +49,7 @@ mod release;
 mod renew;
 mod reply;
 mod request;
+mod second_best;
 mod solicit;
 mod traced;
 mod turn;
@@ -86,6 +87,7 @@ pub(super) struct Exchange {
     heard: HeardOnLinks,
     /// Clients that may have an offer of a partner that this frontend cannot hear of.
     offers_apart: OffersApart,
+    left_clients: second_best::LeftClients,
     newcomers: Newcomers,
     rates: Rates,
     reconfigures: Reconfigures,
@@ -101,6 +103,7 @@ impl Exchange {
             message_hash: SipHasher13::new_with_key(hash_key),
             heard: HeardOnLinks::default(),
             offers_apart: OffersApart::default(),
+            left_clients: second_best::LeftClients::default(),
             newcomers: Newcomers::default(),
             rates: Rates::default(),
             reconfigures: Reconfigures::default(),

@@ -4,7 +4,8 @@
 //! that both serve: a client that solicits then, and requests an address of the partner, has that address from the
 //! partner, which must be alive. So must it be if a Request for its address comes some seconds later, even if the
 //! Solicit was not heard here. The Request is left to the partner for some seconds, so that the client is not given two
-//! leases. A client that solicited before the partner was lost is answered at once.
+//! leases. A client that solicited before the partner was lost is answered at once. If a client solicits again after its
+//! Request was left, the partner has its lease and gets a head start.
 //!
 //! Owns these clients, by a hash. Does not know who is cut off. Bound: two generations of [`CLIENTS_MAX`] clients for
 //! each relationship; beyond it, the oldest are forgotten and answered at once.
@@ -31,17 +32,28 @@ pub(super) struct OffersApart(BTreeMap<RelationshipId, Clients>);
 struct Clients {
     late: HashMap<u64, Option<LocalTime>>,
     early: HashMap<u64, Option<LocalTime>>,
+    /// Until then a Request that was left to the partner may still be parked.
+    parked_until: LocalTime,
 }
 
 impl OffersApart {
     /// The partners of a relationship hear of each other.
-    pub(super) fn forget(&mut self, relationship: RelationshipId) {
-        if !self.0.is_empty() {
+    pub(super) fn forget(&mut self, now: LocalTime, relationship: RelationshipId) {
+        if self.0.get(&relationship).is_some_and(|clients| now >= clients.parked_until) {
             self.0.remove(&relationship);
         }
     }
 
-    /// A client solicits while they do not.
+    /// Whether a client has requested an address of the partner since it last solicited.
+    pub(super) fn chose_partner(&self, relationship: RelationshipId, client: u64) -> bool {
+        let known = self
+            .0
+            .get(&relationship)
+            .and_then(|all| all.late.get(&client).or_else(|| all.early.get(&client)));
+        known.is_some_and(Option::is_some)
+    }
+
+    /// A client solicits while the partners do not hear of each other.
     pub(super) fn solicits(&mut self, relationship: RelationshipId, client: u64) {
         self.0.entry(relationship).or_default().add(client, None);
     }
@@ -55,6 +67,7 @@ impl OffersApart {
         client: u64,
     ) -> bool {
         let clients = self.0.entry(relationship).or_default();
+        clients.parked_until = now + LEFT_FOR;
         if let Some(first) = clients.late.get_mut(&client).or_else(|| clients.early.get_mut(&client)) {
             return now.saturating_since(*first.get_or_insert(now)) < LEFT_FOR;
         }
@@ -93,8 +106,8 @@ mod tests {
         assert!(leaves(3100, one, 7) && !leaves(7100, one, 7));
         offers.solicits(one, 7);
         assert!(offers.leaves(at(8000), at(7900), one, 7), "it begins anew");
-        offers.forget(one);
-        assert!(!offers.leaves(at(8000), at(7900), one, 7));
+        offers.forget(at(13_000), one);
+        assert!(!offers.chose_partner(one, 7) && !offers.leaves(at(13_000), at(12_900), one, 7));
     }
 
     #[test]

@@ -78,13 +78,18 @@ impl<S: ReplySink> Desk<'_, S> {
     ) -> bool {
         let (relationship, offers) = (at.relationship().id, &mut self.exchange.offers_apart);
         let Some(since) = apart_since else {
-            offers.forget(relationship);
-            return false;
+            offers.forget(self.now, relationship);
+            // The partner has answered what was left to it, though the store may not have said so yet.
+            return !is_new
+                && offered == Some(OfferedBy::Partner)
+                && offers.chose_partner(relationship, client);
         };
         if message.kind == MessageKind::Solicit {
             // One that waited here since before the loss may have an offer from the partner that is gone.
             if is_new {
+                let chose_partner = offers.chose_partner(relationship, client);
                 offers.solicits(relationship, client);
+                return chose_partner && !ias_of(at.link_id(), message).any(|ia| self.leases.has_lease(ia));
             }
         } else if offered == Some(OfferedBy::Partner) && offers.leaves(self.now, since, relationship, client)
         {

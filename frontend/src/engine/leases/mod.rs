@@ -84,6 +84,8 @@ pub struct Leases {
     /// The pools of which a range is to be waited for before the message at hand is answered: one for addresses, one
     /// for prefixes.
     awaited: Cell<[Option<PoolId>; 2]>,
+    /// For that message a pool had nothing here, and the store could not be asked.
+    passed_pool: Cell<bool>,
     counts: status::Counts,
     survey: survey::Survey,
     registration_notes: noted::RegistrationNotes,
@@ -114,6 +116,7 @@ impl Leases {
             partners: partners::Partners::default(),
             commit_wait: None,
             awaited: Cell::default(),
+            passed_pool: Cell::default(),
             counts: status::Counts::default(),
             survey: survey::Survey::default(),
             registration_notes: noted::RegistrationNotes::default(),
@@ -163,7 +166,7 @@ impl Leases {
     /// lease that it knows as Active can have been freed.
     #[must_use]
     pub fn is_autonomous(&self, now: LocalTime, pool: PoolId) -> bool {
-        self.network.pool(pool).is_some_and(|pool| self.time.allowance(now, pool) > Lifetime::ZERO)
+        self.network.pool(pool).is_some_and(|pool| self.time.lead(now, pool) > Lifetime::ZERO)
     }
 
     /// Whether there is any record of a client on a link.

@@ -162,6 +162,10 @@ impl Leases {
                 }
                 return None;
             }
+            if !self.is_connected() && self.ranges.pool(pool.id).is_some_and(|ranges| !ranges.demand.is_dry())
+            {
+                self.passed_pool.set(true);
+            }
             tried.push((pool, promise));
         }
         let kept = tried.iter().find_map(|pool| self.pick(ask, SlotKind::Kept, start, *pool));
@@ -171,6 +175,12 @@ impl Leases {
             }
         }
         kept
+    }
+
+    /// Whether a search since [`Leases::reply_begin`] has passed over a pool of which the partner may have a reserve.
+    #[must_use]
+    pub fn has_passed_pool(&self) -> bool {
+        self.passed_pool.get()
     }
 
     /// Whether a range of this pool may come presently.

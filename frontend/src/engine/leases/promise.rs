@@ -99,7 +99,7 @@ impl Leases {
         let pool_id = pool;
         let pool = self.network.pool(pool)?;
         let is_waiting = pool.commit_wait_ms > 0;
-        if self.time.allowance(now, pool) > Lifetime::ZERO {
+        if self.time.lead(now, pool) > Lifetime::ZERO {
             self.time.autonomy_used(pool);
         }
         let record = self.records.get_mut(at)?;
@@ -265,7 +265,7 @@ impl Leases {
         lifetimes: LifetimeWish,
     ) -> Option<Promise> {
         let now_at_most = self.cluster_time_at_most(now)?;
-        let mclt = self.time.allowance(now, pool);
+        let mclt = self.time.lead(now, pool);
         let (preferred, valid) = pool.desired(lifetimes);
         let desired = Desired { preferred, valid, mclt, timers: pool.timers };
         Some(promise(now_at_most, acked_until, desired)).filter(|p| p.valid > Lifetime::ZERO)

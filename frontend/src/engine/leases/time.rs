@@ -103,7 +103,7 @@ impl SessionTime {
 
     /// How far a lease may run past `acked_until` if it is promised now: the pool's MCLT before the deadline, zero
     /// after it.
-    pub(super) fn allowance(&self, now: LocalTime, pool: &Pool) -> Lifetime {
+    pub(super) fn lead(&self, now: LocalTime, pool: &Pool) -> Lifetime {
         if self.is_before_deadline(now, pool) { pool.mclt } else { Lifetime::ZERO }
     }
 
@@ -201,6 +201,7 @@ impl Leases {
     pub fn reply_begin(&mut self) {
         self.commit_wait = None;
         self.awaited.take();
+        self.passed_pool.take();
         self.time.reply_begin();
     }
 

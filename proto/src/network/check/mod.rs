@@ -19,7 +19,7 @@ pub(super) use options_since::warnings;
 pub(super) use pools::MCLT_SECS_MAX;
 pub use pools::stored_pool;
 
-use super::{Network, Places};
+use super::{Network, Positions};
 use crate::convert;
 use crate::lifetimes::Timing;
 use crate::options::{DefinitionError, Dictionary};
@@ -176,9 +176,9 @@ pub(super) fn check(wire: &v1::Network) -> Result<Network, Vec<NetworkError>> {
         c.fail(Item::Global, "rho_ppm", "a clock that is off by more than 10 % cannot be worked with");
     }
     let pools: Vec<_> = pools.into_iter().map(|(_, p)| p).collect();
-    let places = Places::new(&links, &pools, &relationships);
+    let positions = Positions::new(&links, &pools, &relationships);
     let mut network = Network {
-        places,
+        positions,
         version: wire.version,
         links,
         pools,
@@ -195,7 +195,7 @@ pub(super) fn check(wire: &v1::Network) -> Result<Network, Vec<NetworkError>> {
         wire: wire.clone(),
     };
     network.hosts = hosts::check_all(&mut c, &network);
-    network.places.add_hosts(&network.hosts);
+    network.positions.add_hosts(&network.hosts);
     if c.errors.is_empty() { Ok(network) } else { Err(c.errors) }
 }
 

@@ -151,3 +151,13 @@ fn partners_of_a_new_configuration_are_told_of_each_other() {
     w.apply_network(network("fe-a", "fe-c"));
     assert_eq!(liveness_of(&w.take(id(1)), "fe-c"), [true]);
 }
+
+#[test]
+fn a_frontend_that_stops_serving_has_a_moment_to_get_its_last_leases_committed() {
+    let mut w = World::new();
+    let a = w.open(id(1), "fe-a");
+    w.heartbeat_with(id(1), a, |h| (h.serving, h.dirty_leases) = (false, 1));
+    assert!(is_live(&w, "fe-a"));
+    w.pass(MS(100));
+    assert!(!is_live(&w, "fe-a"));
+}

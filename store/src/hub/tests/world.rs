@@ -240,7 +240,7 @@ impl World {
     }
 
     pub(super) fn heartbeat_not_serving(&mut self, id: ConnectionId, epoch: Epoch) {
-        self.heartbeat_with(id, epoch, |h| h.serving = false);
+        self.heartbeat_with(id, epoch, |h| (h.serving, h.dirty_leases) = (false, 0));
     }
 
     /// Sends the heartbeat of a frontend that serves, with the given changes.

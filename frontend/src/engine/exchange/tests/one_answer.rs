@@ -241,3 +241,27 @@ fn fo_910_a_free_record_that_one_partner_lacks_does_not_change_who_answers() {
         assert_eq!(["fe-a", "fe-b"].into_iter().filter(answers).collect::<Vec<_>>(), ["fe-b"], "{knowing:?}");
     }
 }
+
+/// Its partner was called lost, and a client has chosen the partner's offer all the same.
+fn apart_with_a_request_left() -> Lab {
+    let mut lab = Lab::with("fe-b", network());
+    lab.liveness("fe-a", false);
+    lab.send(Msg::solicit().na(1, &[])).expect("an Advertise");
+    assert!(lab.send(request()).is_none());
+    lab
+}
+
+#[test]
+fn a_request_that_was_left_to_the_partner_stays_left_when_they_hear_of_each_other_again() {
+    let mut lab = apart_with_a_request_left();
+    assert!(lab.service("fe-a", true, &[super::lab::LAN], None).is_empty());
+}
+
+#[test]
+fn a_client_that_restarts_hears_first_from_the_partner_that_has_its_lease() {
+    let mut lab = apart_with_a_request_left();
+    lab.wait(60_000);
+    assert!(lab.send(Msg::solicit().na(1, &[])).is_none());
+    lab.wait(1000);
+    assert!(lab.send(Msg::solicit().na(1, &[])).is_some(), "the partner may be gone by now");
+}

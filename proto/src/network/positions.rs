@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Places {
+pub(super) struct Positions {
     pub(super) links: BTreeMap<LinkId, usize>,
     pub(super) link_names: BTreeMap<String, usize>,
     /// The links of on-link prefixes. Those that lie inside another are left out.
@@ -25,7 +25,7 @@ fn by<T, K: Ord>(items: &[T], key: impl Fn(&T) -> K) -> BTreeMap<K, usize> {
     items.iter().enumerate().map(|(at, item)| (key(item), at)).collect()
 }
 
-impl Places {
+impl Positions {
     pub(super) fn new(links: &[Link], pools: &[Pool], relationships: &[Relationship]) -> Self {
         let on_link =
             links.iter().enumerate().flat_map(|(at, link)| link.prefixes.iter().map(move |p| (*p, at)));
