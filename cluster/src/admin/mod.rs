@@ -7,6 +7,7 @@
 mod client;
 pub mod connect;
 mod network;
+mod overrides;
 mod reconfigure;
 mod registrations;
 pub(crate) mod table;
@@ -174,8 +175,8 @@ enum LeaseAction {
         /// The address; a prefix may be written as it is listed.
         #[arg(value_parser = parse_lease)]
         address: Ipv6Addr,
-        /// You have made sure that nobody uses the address.
-        #[arg(long, required = true)]
+        /// Required: you have made sure that nobody uses the address.
+        #[arg(long)]
         i_made_sure: bool,
     },
 }
@@ -197,16 +198,16 @@ enum FrontendAction {
     DeclareDown {
         /// Its name.
         frontend: String,
-        /// You have made sure that it does not run, or cannot reach any client.
-        #[arg(long, required = true)]
+        /// Required: you have made sure that it does not run, or cannot reach any client.
+        #[arg(long)]
         i_made_sure: bool,
     },
     /// Say that it never comes back: declares it down, and has it forgotten. It must not be configured any more.
     Remove {
         /// Its name.
         frontend: String,
-        /// You have made sure that it does not run, or cannot reach any client.
-        #[arg(long, required = true)]
+        /// Required: you have made sure that it does not run, or cannot reach any client.
+        #[arg(long)]
         i_made_sure: bool,
     },
     /// Take a declaration back, before anything followed from it.
@@ -287,6 +288,7 @@ fn security(command: &AdminCommand) -> Result<SecurityConfig, String> {
 }
 
 async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Failure> {
+    overrides::need_confirmation(&command.action)?;
     let stale = command.stale;
     match &command.action {
         Action::Status => {

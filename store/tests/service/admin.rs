@@ -273,6 +273,7 @@ async fn fo_704_sec_12_a_frontend_that_is_heard_is_not_declared_down_and_one_tha
     let refused = admin.declare_frontend_down(declare("fe-b", false)).await.unwrap_err();
     assert_eq!(refused.code(), Code::FailedPrecondition);
     assert!(refused.message().contains("being heard"), "{refused}");
+    assert!(refused.message().contains("cut it off from its clients"), "{refused}");
     let refused = admin.declare_frontend_down(declare("fe-b", true)).await.unwrap_err();
     assert!(refused.message().contains("not declared down"), "{refused}");
 

@@ -50,8 +50,9 @@ impl AdminService {
         is_known(&replica, frontend)?;
         if must_be_silent && replica.hub.is_heard(frontend) {
             return Err(Status::failed_precondition(format!(
-                "`{frontend}` is being heard: it is not down. Stop it, or drain it; if it will not stop, revoke its \
-                 certificate (`leasehold certs revoke`)"
+                "`{frontend}` is being heard: it is not down. Stop it. If it will not stop, cut it off from its \
+                 clients first, and then from the store. Revoking its certificate is not enough: it would go on serving \
+                 for its whole autonomy"
             )));
         }
         Ok(replica.machine.newest_epoch())
