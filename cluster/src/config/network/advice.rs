@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_proto::network::Network;
+use leasehold_proto::network::keys::{LIFETIMES, POOL};
 use leasehold_proto::pool::Pool;
 use leasehold_proto::words::{Duid, IaKind, Prefix, RelationshipId, did_you_mean};
 
@@ -152,6 +153,37 @@ pub(super) fn ranges(
                 "cuts the pool into {ranges} of the parts that frontends hold: if one fails, its partner may have none; leave `range_size` out"
             );
             problems.warn(at, path, message);
+        }
+    }
+}
+
+/// Warns of keys of `[lifetimes]` and `[link.lifetimes]` that no pool takes. Why: `network show` writes into each pool
+/// what it has inherited, so an edit of these tables in its output would silently do nothing.
+pub(super) fn unused_lifetimes(
+    network: &Network,
+    global: &Places,
+    links: &[Places],
+    problems: &Problems<'_>,
+) {
+    let wire = network.to_wire();
+    let of_links =
+        wire.links.iter().zip(links).map(|(link, place)| (link.lifetimes, Some(&link.name), place));
+    for (lifetimes, link, place) in of_links.chain([(wire.lifetimes, None, global)]) {
+        let Some(mut lifetimes) = lifetimes else { continue };
+        let mut pools: Vec<_> =
+            wire.pools.iter().filter(|pool| link.is_none_or(|link| pool.link == *link)).cloned().collect();
+        for key in LIFETIMES {
+            let of_pool = POOL.iter().find(|of_pool| of_pool.name.replace("_lifetime", "") == key.name);
+            let (Some(value), Some(of_pool)) = (key.get(&mut lifetimes), of_pool) else { continue };
+            if !pools.is_empty() && pools.iter_mut().all(|pool| of_pool.get(pool) != Some(value)) {
+                let from = if link.is_some() { "" } else { " or from its link" };
+                let message = format!(
+                    "is taken by no pool, since each has another `{}` of its own{from}: change it there, or delete it there",
+                    of_pool.name
+                );
+                let (at, path) = place.of_field(&format!("lifetimes.{}", key.name));
+                problems.warn(at, path, message);
+            }
         }
     }
 }

@@ -216,6 +216,7 @@ impl NetworkReader {
                 advice::ranges(&network, &self.pools, &left_out.range_sizes, problems);
                 advice::order(&network, &self.pools, problems);
                 advice::unserved_links(&network, &self.links, problems);
+                advice::unused_lifetimes(&network, &self.global, &self.links, problems);
                 for warning in network.warnings() {
                     let (at, path) = self.place_of(&warning);
                     problems.warn(at, path, warning.message);

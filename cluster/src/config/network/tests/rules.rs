@@ -76,3 +76,15 @@ fn sv_176_relays_may_supply_what_is_listed_or_nothing_and_errors_name_the_table(
     let again = read(&network_toml(&none.network).unwrap());
     assert_eq!(again.network.to_wire(), none.network.to_wire());
 }
+
+#[test]
+fn lifetimes_that_no_pool_takes_are_warned_of() {
+    let told = |text: &str| crate::config::lines(&NetworkConfig::check_text("n", text).unwrap().warnings);
+    for (table, path) in [("lifetimes", "lifetimes"), ("link.lifetimes", "link[1].lifetimes")] {
+        let file = LEAST.replace("[[pool]]", &format!("[{table}]\nvalid = \"3d\"\n[[pool]]"));
+        let shown = network_toml(&read(&file).network).unwrap();
+        assert_eq!(told(&file) + &told(&shown), "");
+        let said = told(&shown.replace("valid = \"3d\"", "valid = \"4d\""));
+        assert!(said.contains(&format!("warning: {path}.valid: is taken by no pool")), "{said}");
+    }
+}
