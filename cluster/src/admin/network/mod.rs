@@ -4,6 +4,7 @@
 //! server, a person at a terminal is asked. Scripts are asked nothing. Going back to an earlier version is the same as
 //! applying a file with its text.
 
+mod unserved;
 mod view;
 
 use std::collections::BTreeMap;
@@ -173,7 +174,8 @@ async fn apply(
         match understood(Network::from_wire(old)).and_then(|old| Ok((old, new?))) {
             Ok((old, new)) => {
                 change.differences = Some(differences(&old, &new));
-                is_felt |= changes_server(&old, &new);
+                change.unserved = unserved::ask(access, &old, &new).await;
+                is_felt |= changes_server(&old, &new) || !change.unserved.is_empty();
             }
             // The store has accepted it, and decides.
             Err(error) => output::tell(format_args!("what changes cannot be told: {error}")),

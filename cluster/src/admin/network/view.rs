@@ -18,6 +18,8 @@ pub(super) struct AppliedView {
     pub(super) changes: Vec<PoolChangeView>,
     /// What changes, a line each. `None` if nothing was in force before.
     pub(super) differences: Option<Vec<String>>,
+    /// The relationships with leases that no running frontend would serve, a line each.
+    pub(super) unserved: Vec<String>,
 }
 
 /// What a new network configuration means for the leases of one pool.
@@ -38,7 +40,7 @@ impl AppliedView {
             other_server: change.other_server,
         };
         let changes = answer.changes.iter().map(change).collect();
-        Self { version: answer.version, dry_run, changes, differences: None }
+        Self { version: answer.version, dry_run, changes, differences: None, unserved: Vec::new() }
     }
 }
 
@@ -74,7 +76,7 @@ const DIFFERENCES_MAX: usize = 50;
 /// What changes in the network, and what becomes of leases.
 pub(super) fn changes(view: &AppliedView) -> impl Iterator<Item = String> {
     let lines = view.differences.as_ref().map(|lines| differences(lines, DIFFERENCES_MAX));
-    lines.into_iter().chain(pool_changes(view))
+    lines.into_iter().chain(pool_changes(view)).chain(view.unserved.iter().cloned())
 }
 
 /// What differs between two networks. Of more than `max` lines, the rest is only counted.

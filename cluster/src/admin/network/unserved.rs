@@ -1,0 +1,86 @@
+//! Leases that a new network leaves to frontends of which none runs, as when their names are misspelt.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use leasehold_proto::network::Network;
+use leasehold_proto::v1;
+
+use crate::admin::connect::StoreAccess;
+
+/// A line for each relationship whose clients nobody would serve. None if the store cannot be asked.
+pub(super) async fn ask(access: &StoreAccess, old: &Network, new: &Network) -> Vec<String> {
+    let frontends =
+        access.call(async |mut store| store.list_frontends(v1::ListFrontendsRequest::default()).await).await;
+    let pools = access.call(async |mut store| store.list_pools(v1::ListPoolsRequest::default()).await).await;
+    let (Ok(frontends), Ok(pools)) = (frontends, pools) else { return Vec::new() };
+    lines(old, new, &frontends.frontends, &pools.pools)
+}
+
+fn lines(old: &Network, new: &Network, sessions: &[v1::FrontendInfo], pools: &[v1::PoolInfo]) -> Vec<String> {
+    let open = sessions.iter().filter(|s| s.current && !(s.closed || s.ended || s.declared_down));
+    let running: BTreeSet<&str> = open.map(|session| session.name.as_str()).collect();
+    let mut active = BTreeMap::<&str, u64>::new();
+    for pool in pools {
+        let whole = pool.name.split('#').next().unwrap_or_default();
+        let count = pool.leases.iter().find(|count| count.state() == v1::LeaseState::Active);
+        *active.entry(whole).or_default() += count.map_or(0, |count| count.count);
+    }
+    let line = |subject: &str, frontends: Vec<&str>, has_pool: &dyn Fn(&String) -> bool| {
+        if frontends.iter().any(|name| running.contains(name)) {
+            return None;
+        }
+        // By their addresses, since pools may have other names now.
+        let heirs: Vec<_> = new.pools.iter().filter(|pool| has_pool(&pool.name)).collect();
+        let before =
+            old.pools.iter().filter(|old| heirs.iter().any(|new| new.geometry.overlaps(&old.geometry)));
+        let leases: u64 = before.filter_map(|pool| active.get(pool.name.as_str())).sum();
+        let names = frontends.join(", ");
+        (leases > 0).then(|| format!(
+            "{subject}: nobody will serve its clients ({leases} leases), since none of its frontends ({names}) has a \
+             session: check the names, or start one"
+        ))
+    };
+    let wire = new.to_wire();
+    let written = wire.relationships.iter().filter_map(|r| {
+        let partners = [r.primary.as_str(), &r.secondary].into_iter().filter(|name| !name.is_empty());
+        line(&format!("relationship {}", r.name), partners.collect(), &|pool| r.pools.contains(pool))
+    });
+    let is_left = |pool: &String| wire.relationships.iter().all(|r| !r.pools.contains(pool));
+    let auto = wire
+        .auto
+        .as_ref()
+        .and_then(|auto| line("auto", auto.frontends.iter().map(String::as_str).collect(), &is_left));
+    written.chain(auto).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::NetworkConfig;
+
+    #[test]
+    fn leases_that_are_left_without_a_running_frontend_are_told() {
+        let network = |pool: &str, servers: &str| {
+            let text = format!(
+                "link = [{{ name = 'lan', prefixes = ['2001:db8::/64'] }}]\n\
+                 pool = [{{ name = '{pool}', link = 'lan', addresses = '2001:db8::/64' }}]\n{servers}"
+            );
+            NetworkConfig::check_text("n", &text).unwrap().config.network
+        };
+        let pair = |second| {
+            format!(
+                "relationship = [{{ name = 'r', primary = 'fa', secondary = '{second}', pools = ['q'] }}]"
+            )
+        };
+        let said = |servers: &str, count| {
+            let session = v1::FrontendInfo { name: "fe-b".into(), current: true, ..Default::default() };
+            let leases = vec![v1::StateCount { state: v1::LeaseState::Active.into(), count }];
+            let pool = v1::PoolInfo { name: "p#0".into(), leases, ..Default::default() };
+            lines(&network("p", "auto.frontends = ['fe-b']"), &network("q", servers), &[session], &[pool])
+                .concat()
+        };
+        assert!(said(&pair("fb"), 7).starts_with("relationship r: nobody will serve its clients (7 leases)"));
+        assert!(said("auto.frontends = ['fb']", 7).starts_with("auto: nobody"));
+        assert_eq!(said(&pair("fe-b"), 7) + &said(&pair("fb"), 0), "");
+    }
+}
