@@ -140,7 +140,7 @@ struct LeaseFilter {
     /// In this state.
     #[arg(long, value_enum)]
     state: Option<StateFilter>,
-    /// No more than so many.
+    /// List at most this number of leases.
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     limit: u32,
 }

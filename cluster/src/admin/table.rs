@@ -40,12 +40,12 @@ fn valid(view: &LeaseView) -> String {
     if holds { remaining(view.valid_for_ms) } else { "-".to_owned() }
 }
 
-/// `for 1h 3m`, `for ever`, `over for 5m`.
+/// `for 1h 3m`, `for ever`, `until 5m ago`.
 fn remaining(span_ms: Option<i64>) -> String {
     match span_ms {
         None => "for ever".to_owned(),
         Some(ms) if ms >= 0 => format!("for {}", span_words(ms.unsigned_abs())),
-        Some(ms) => format!("over for {}", span_words(ms.unsigned_abs())),
+        Some(ms) => format!("until {} ago", span_words(ms.unsigned_abs())),
     }
 }
 
@@ -336,7 +336,12 @@ pub(super) fn pools(views: &[PoolView]) -> String {
             view.closed.clone(),
             until,
             if leases.is_empty() { "none".to_owned() } else { leases.join(", ") },
-            if free_at.is_empty() { "-".to_owned() } else { free_at.join(", ") },
+            // The store counts only in small pools.
+            if free_at.is_empty() && view.granted != "0" {
+                "not counted".to_owned()
+            } else {
+                dash_if_empty(&free_at.join(", "))
+            },
             notes.join(", "),
         ]);
     }

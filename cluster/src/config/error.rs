@@ -126,6 +126,9 @@ impl<'s> Problems<'s> {
         let mut found = self.found.into_inner();
         let any_error = found.iter().any(|found| !found.is_warning);
         found.sort_by_key(|error| error.line);
+        // The TOML parser may stumble over one line many times.
+        let mut told = BTreeSet::new();
+        found.retain(|error| told.insert(error.to_string()));
         match value {
             Some(value) if !any_error => {
                 self.source.warnings.borrow_mut().extend(found);

@@ -15,3 +15,15 @@ async fn an_override_that_is_not_confirmed_names_its_risk() {
         assert!(failure.message.contains("two owners") && failure.message.contains("--i-made-sure"));
     }
 }
+
+#[test]
+fn what_is_over_and_what_is_not_counted_say_so() {
+    let mut info = info();
+    info.lease.as_mut().unwrap().acked_until_ms = 914_000;
+    assert!(table::lease(&view::LeaseView::of(&info)).contains("until 1m 26s ago"));
+    for (granted, is_said) in [(512u128, true), (0, false)] {
+        let pool = v1::PoolInfo { granted: granted.to_be_bytes().to_vec(), ..Default::default() };
+        let views = view::pools(&v1::ListPoolsAnswer { pools: vec![pool], cluster_time_ms: 0 });
+        assert_eq!(table::pools(&views).contains("not counted"), is_said);
+    }
+}

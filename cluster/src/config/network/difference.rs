@@ -61,7 +61,10 @@ pub(crate) fn differences(old: &Network, new: &Network) -> Vec<String> {
         }
     }
     for (key, kind, is_ordered) in ITEMS {
-        let (old, new) = (items(&old, key), items(&new, key));
+        let (mut old, new) = (items(&old, key), items(&new, key));
+        if key == "pool" {
+            follow_renamed_pools(&mut old, &new, &mut lines);
+        }
         let by_name: BTreeMap<&String, &Table> = old.iter().map(|(name, item)| (name, *item)).collect();
         let names: BTreeSet<&String> = new.iter().map(|(name, _)| name).collect();
         for (name, _) in old.iter().filter(|(name, _)| !names.contains(name)) {
@@ -80,6 +83,27 @@ pub(crate) fn differences(old: &Network, new: &Network) -> Vec<String> {
         }
     }
     lines.iter().map(|line| harmless(line)).collect()
+}
+
+/// Gives each pool that goes the name of one that comes with the same link and addresses.
+fn follow_renamed_pools(old: &mut [(String, &Table)], new: &[(String, &Table)], lines: &mut Vec<String>) {
+    let place = |pool: &Table| {
+        ["link", "addresses", "prefixes", "delegated_length"].map(|key| pool.get(key).map(text))
+    };
+    let names =
+        |pools: &[(String, &Table)]| pools.iter().map(|(name, _)| name.clone()).collect::<BTreeSet<_>>();
+    let (before, after) = (names(old), names(new));
+    let come: BTreeMap<_, _> = new
+        .iter()
+        .filter(|(name, _)| !before.contains(name))
+        .map(|(name, pool)| (place(pool), name))
+        .collect();
+    for (name, pool) in old.iter_mut().filter(|(name, _)| !after.contains(name)) {
+        if let Some(now) = come.get(&place(pool)) {
+            lines.push(format!("pool {name}: renamed to {now}"));
+            name.clone_from(now);
+        }
+    }
 }
 
 /// The items of one kind, each with its name. Options of two enterprises may have the same one, so the enterprise stands
@@ -113,7 +137,7 @@ fn tables(subject: &str, old: &Table, new: &Table, lines: &mut Vec<String>) {
             options(subject, old, new, lines);
         } else if are_compared_inside(key, old, new) {
             tables(&format!("{subject}{words} "), table(old), table(new), lines);
-        } else if old != new {
+        } else if old != new && key != "name" {
             lines.push(format!("{subject}{words}{}", change(old, new)));
         }
     }
@@ -170,111 +194,5 @@ fn text(value: &Value) -> String {
     match text.char_indices().nth(VALUE_LEN_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use super::*;
-    use crate::config::NetworkConfig;
-
-    const NETWORK: &str = include_str!("tests/everything.toml");
-
-    fn read(text: &str) -> NetworkConfig {
-        NetworkConfig::from_text(Path::new("n.toml"), text).unwrap_or_else(|errors| panic!("{errors}"))
-    }
-
-    /// What changes if these parts of the file are replaced.
-    fn said(replaced: &[(&str, &str)]) -> Vec<String> {
-        let mut text = NETWORK.to_owned();
-        for (old, new) in replaced {
-            assert!(text.contains(old), "{old}");
-            text = text.replacen(old, new, 1);
-        }
-        let old = read(NETWORK).network;
-        differences(&old, &in_place_of(old.to_wire(), read(&text).to_wire()).unwrap())
-    }
-
-    #[test]
-    fn a_change_is_told_by_link_pool_relationship_and_option() {
-        assert_eq!(said(&[]), Vec::<String>::new());
-        assert_eq!(
-            said(&[
-                ("valid_lifetime = \"4h\"", "valid_lifetime = \"5h\""),
-                ("secondary = \"fe-b\"", "secondary = \"fe-c\""),
-                ("commit_wait = \"100ms\"\n", ""),
-            ]),
-            [
-                "pool lan-na: commit wait 100ms → 0s",
-                "pool lan-na: valid lifetime 4h → 5h",
-                "relationship main: secondary fe-b → fe-c",
-            ]
-        );
-        let shards = "frontends = [\"fe-a\", \"fe-b\", \"fe-c\"]";
-        assert_eq!(
-            said(&[
-                ("sol_max_rt = 3600\n", ""),
-                ("up = true }", "up = false }"),
-                ("32 = \"tftp\"", "32 = \"http\""),
-                ("aftr_name = \"pool.example.net\"", "aftr_name = \"other.example.net\""),
-                (shards, "frontends = [\"fe-a\", \"fe-d\", \"fe-c\"]"),
-                ("vendor_class = [\"9:Phone\"", "vendor_class = [\"9:Printer\""),
-                ("[\"lan-na\", \"lan-pd\"]", "[\"lan-pd\", \"lan-na\"]"),
-            ]),
-            [
-                "option site.up true → false",
-                "option sol_max_rt 3600 → none",
-                "option vendor_options.4491.32 tftp → http",
-                "auto: frontends: fe-d added, fe-b taken out",
-                "class phones: vendor class: 9:Printer added, 9:Phone taken out",
-                "pool lan-na: option aftr_name pool.example.net → other.example.net",
-                "relationship main: pools: now lan-pd, lan-na",
-            ]
-        );
-    }
-
-    #[test]
-    fn what_comes_and_goes_is_told_by_name_and_so_is_an_order_that_counts() {
-        assert_eq!(
-            said(&[
-                ("[[host]]\nname = \"printer\"", "[[host]]\nname = \"scanner\""),
-                (
-                    "[[option]]\nname = \"acs_url\"",
-                    "[[option]]\nname = \"acs_url\"\nenterprise = 9\ncode = 1\ntype = \"u8\"\n[[option]]\nname = \"acs_url\"",
-                ),
-                ("[[link.select]]\ninterface_id = \"wan\"\nremote_id = \"9:x\"\n", ""),
-                ("[link.limits]\nleases_per_client = \"unlimited\"\n", "[link.limits]\n"),
-            ]),
-            [
-                "definition of option 9.acs_url: new",
-                "host printer: taken out",
-                "host scanner: new",
-                "link lan: limits leases per client unlimited → none",
-                "link wan: select: { interface_id = \"wan\", remote_id = \"9:x\" } taken out",
-            ]
-        );
-        let first = "[[class]]\nname = \"first\"\narchitecture = 5\n";
-        let last = "[[class]]\nname = \"last\"\narchitecture = 6\n";
-        let least = "[[link]]\nname = \"lan\"\nprefixes = [\"2001:db8:1::/64\"]\n[[pool]]\nname = \"p\"\nlink = \"lan\"\n\
-                     addresses = \"2001:db8:1::/64\"\n[auto]\nfrontends = [\"fe-a\"]\n";
-        let networks = [format!("{first}{last}{least}"), format!("{last}{first}{least}")];
-        let [old, new] = networks.map(|text| read(&text).network);
-        assert_eq!(
-            differences(&old, &new),
-            ["class: they stand in another order, and the first one that fits counts"]
-        );
-    }
-
-    #[test]
-    fn what_the_file_leaves_out_and_the_store_keeps_is_no_change() {
-        let text = "[[link]]\nname = \"lan\"\nprefixes = [\"2001:db8:1::/64\"]\n[[pool]]\nname = \"p\"\nlink = \"lan\"\naddresses = \"2001:db8:1::1000/116\"\n\
-                    range_size = 64\n[[relationship]]\nname = \"r\"\nprimary = \"fe-a\"\npools = [\"p\"]\n\
-                    server_duid = \"00:03:00:01:0a\"\n";
-        let old = read(text).network;
-        let shorter = text.replace("range_size = 64\n", "").replace("server_duid = \"00:03:00:01:0a\"\n", "");
-        let new = in_place_of(old.to_wire(), read(&shorter).to_wire()).unwrap();
-        assert_eq!(differences(&old, &new), Vec::<String>::new());
     }
 }

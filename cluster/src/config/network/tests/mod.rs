@@ -1,5 +1,6 @@
 //! A file with every key is read and written; errors have their lines; and the documentation has the defaults that count.
 
+mod difference;
 mod rules;
 mod schema;
 

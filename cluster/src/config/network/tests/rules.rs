@@ -88,3 +88,11 @@ fn lifetimes_that_no_pool_takes_are_warned_of() {
         assert!(said.contains(&format!("warning: {path}.valid: is taken by no pool")), "{said}");
     }
 }
+
+#[test]
+fn no_error_is_told_twice() {
+    for text in ["a = [,,,,]\n", "a = [2001:db8::1 2001:db8::2]\n", "a:b:c:d = 1\n"] {
+        let said = errors(text);
+        assert_eq!(said.lines().count(), said.lines().collect::<BTreeSet<_>>().len(), "{said}");
+    }
+}
