@@ -67,13 +67,23 @@ pub struct StoreAccess {
     security: Security,
     /// Given addresses that could not be reached, and why.
     silent: Arc<Mutex<BTreeMap<String, String>>>,
+    /// The node that answered last, if this access stays with it.
+    last: Option<Arc<Mutex<Option<Connected>>>>,
 }
+
+/// An address, and the connection to it.
+type Connected = (String, AdminClient<Channel>);
 
 impl StoreAccess {
     /// Access to the store whose nodes are at these addresses, at least one.
     #[must_use]
     pub fn new(addresses: Vec<String>, security: Security) -> Self {
-        Self { addresses, security, silent: Arc::default() }
+        Self { addresses, security, silent: Arc::default(), last: None }
+    }
+
+    /// The same for many calls in a row: it stays connected to the node that answered last, and asks that one first.
+    pub(super) fn staying(&self) -> Self {
+        Self { last: Some(Arc::default()), ..self.clone() }
     }
 
     /// Who may answer. In plain text nobody has an identity, and none is expected.
@@ -130,6 +140,11 @@ impl StoreAccess {
         // Each address, and which node named it as the leader's, if one did.
         let mut next: VecDeque<(String, Option<String>)> =
             self.addresses.iter().map(|address| (address.clone(), None)).collect();
+        let last = || self.last.as_ref().map(|last| last.lock().unwrap_or_else(PoisonError::into_inner));
+        let mut connected = last().and_then(|mut last| last.take()).map(|(address, client)| {
+            next.push_front((address, None));
+            client
+        });
         let mut tried = Vec::new();
         let mut followed = 0;
         let mut any_reached = false;
@@ -138,7 +153,7 @@ impl StoreAccess {
                 Some(by) => format!("  {address} (the leader's, in the store's own list, told by {by})"),
                 None => format!("  {address}"),
             };
-            let client = match self.client(&address) {
+            let client = match connected.take().map_or_else(|| self.client(&address), Ok) {
                 Ok(client) => client,
                 Err(message) => {
                     tried.push(format!("{shown}: {message}"));
@@ -146,8 +161,13 @@ impl StoreAccess {
                     continue;
                 }
             };
-            let status = match tokio::time::timeout(CALL_TIMEOUT, ask(client)).await {
-                Ok(Ok(answer)) => return Ok(answer.into_inner()),
+            let status = match tokio::time::timeout(CALL_TIMEOUT, ask(client.clone())).await {
+                Ok(Ok(answer)) => {
+                    if let Some(mut last) = last() {
+                        *last = Some((address, client));
+                    }
+                    return Ok(answer.into_inner());
+                }
                 Ok(Err(status)) => status,
                 Err(_) => Status::deadline_exceeded(format!("no answer within {} s", CALL_TIMEOUT.as_secs())),
             };

@@ -6,6 +6,7 @@
 
 mod client;
 pub mod connect;
+mod hosts;
 mod network;
 mod overrides;
 mod reconfigure;
@@ -90,6 +91,8 @@ enum Action {
     },
     /// Addresses that clients chose themselves and registered (RFC 9686).
     Registrations(RegistrationFilter),
+    /// Hosts with fixed addresses and prefixes: list, add, remove, import, export.
+    Hosts(Box<hosts::HostsCommand>),
     /// Who owns which ranges.
     Ranges {
         /// Of this pool only.
@@ -387,6 +390,7 @@ async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Fai
             let answer = access.call(async |mut store| store.list_store_nodes(request).await).await?;
             print(command, &answer.nodes, |nodes| table::nodes(nodes))
         }
+        Action::Hosts(hosts) => hosts::act(command, &access.staying(), hosts).await,
         Action::Network(action) => network::act(command, access, action).await,
     }
 }

@@ -49,6 +49,15 @@ fn remaining(span_ms: Option<i64>) -> String {
     }
 }
 
+/// The pool of a lease, or the host of a fixed one.
+fn origin(view: &LeaseView) -> String {
+    match &view.host {
+        Some(host) => format!("fixed:{host}"),
+        None if view.fixed => "fixed".to_owned(),
+        None => view.pool.clone(),
+    }
+}
+
 fn ago(now: u64, at: u64) -> String {
     format!("{} ago", span_words(now.saturating_sub(at)))
 }
@@ -71,6 +80,13 @@ pub(super) fn status(view: &StatusView) -> String {
         ("leases", if leases.is_empty() { "none".to_owned() } else { leases.join(", ") }),
     ] {
         facts.add_row([what.to_owned(), value]);
+    }
+    if view.reservations > 0 {
+        let StatusView { fixed_leases, reservations, reservations_waiting, .. } = view;
+        facts.add_row([
+            "fixed leases".to_owned(),
+            format!("{fixed_leases} ACTIVE; {reservations} reserved, {reservations_waiting} waiting"),
+        ]);
     }
     if let Some(until) = view.grants_held_until_ms {
         let held = match until {
@@ -117,7 +133,7 @@ pub(super) fn leases(views: &[LeaseView]) -> String {
             view.state.clone(),
             valid(view),
             view.link.clone(),
-            view.pool.clone(),
+            origin(view),
             view.ia.to_owned(),
             view.iaid.to_string(),
             view.duid.clone(),
@@ -138,7 +154,7 @@ pub(super) fn lease(view: &LeaseView) -> String {
         ("lease", view.lease.clone()),
         ("state", format!("{}, since {}", view.state, ago(now, view.state_since_ms))),
         ("valid", valid(view)),
-        ("acknowledged", remaining(view.acked_for_ms)),
+        ("acknowledged", if view.fixed { "-".to_owned() } else { remaining(view.acked_for_ms) }),
         (
             "lifetimes",
             format!(
@@ -150,7 +166,7 @@ pub(super) fn lease(view: &LeaseView) -> String {
         ("client", format!("duid {}, ia_{} {}", view.duid, view.ia, view.iaid)),
         ("last contact", ago(now, view.client_last_contact_ms)),
         ("link", view.link.clone()),
-        ("pool", view.pool.clone()),
+        ("pool", origin(view)),
         ("changed by", format!("{}, epoch {}", or_dash(view.frontend.as_ref()), view.epoch)),
         ("version", view.version.to_string()),
     ];

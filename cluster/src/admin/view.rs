@@ -32,6 +32,10 @@ pub(super) struct StatusView {
     pub(super) pools_not_held: Vec<String>,
     pub(super) network_version: u64,
     pub(super) leases: BTreeMap<String, u64>,
+    /// Active ones. `leases` counts only those of pools.
+    pub(super) fixed_leases: u64,
+    pub(super) reservations: u64,
+    pub(super) reservations_waiting: u64,
     pub(super) relationships: Vec<RelationshipView>,
     /// What is wrong although the cluster serves, a sentence each.
     pub(super) warnings: Vec<String>,
@@ -76,6 +80,9 @@ impl StatusView {
             pools_not_held: answer.pools_not_held.clone(),
             network_version: answer.network_version,
             leases: leases.collect(),
+            fixed_leases: answer.fixed_leases,
+            reservations: answer.reservations,
+            reservations_waiting: answer.reservations_waiting,
             relationships: relationships.collect(),
             warnings: answer.warnings.clone(),
         }
@@ -109,6 +116,9 @@ pub(super) struct LeaseView {
     /// Whether the client accepted Reconfigure and has its key.
     pub(super) reconfigure: bool,
     pub(super) fqdn: Option<String>,
+    /// A fixed lease has no pool.
+    pub(super) fixed: bool,
+    pub(super) host: Option<String>,
 }
 
 impl LeaseView {
@@ -145,6 +155,8 @@ impl LeaseView {
             relay_peer_address: relayed.and_then(|relay| address(&relay.peer_address)),
             relay_chain: relayed.map(|relay| hex(&relay.relay_chain)),
             reconfigure: lease.reconfigure,
+            fixed: info.fixed,
+            host: some(&info.host),
             fqdn: lease.name.as_ref().map(|name| name.fqdn.escape_default().to_string()),
         }
     }

@@ -34,8 +34,9 @@ pub(crate) use error::lines;
 pub use error::{Checked, ConfigError, ConfigErrors};
 pub use frontend::FrontendFile;
 pub(crate) use frontend::SOCKET_PATH_MAX;
+pub(crate) use network::{HostNotation, KNOWN_BY, differences, hardware_address, host_cell, in_place_of};
 pub use network::{NetworkConfig, network_json, network_toml};
-pub(crate) use network::{differences, hardware_address, in_place_of};
+pub(crate) use source::spreadsheet_text;
 pub use span::{parse_span, span_text};
 pub use store::StoreFile;
 

@@ -115,6 +115,19 @@ fn decode(octets: &[u8]) -> Result<Decoded, String> {
     Ok((with_line_ends(&text), undecoded))
 }
 
+/// The text of a file that a spreadsheet has saved. What is not Unicode is taken as Windows-1252, and `true` says so.
+pub(crate) fn spreadsheet_text(octets: &[u8]) -> Result<(String, bool), String> {
+    if octets.starts_with(b"PK\x03\x04") || octets.starts_with(&[0xd0, 0xcf, 0x11, 0xe0]) {
+        return Err("is a workbook or an archive: save the sheet as CSV".to_owned());
+    }
+    let (text, undecoded) = decode(octets)?;
+    Ok(if undecoded.is_empty() {
+        (text, false)
+    } else {
+        (with_line_ends(&WINDOWS_1252.decode(octets).0), true)
+    })
+}
+
 /// The encoding of a file without a byte order mark. A configuration begins with an ASCII character and has no zero
 /// octets, so a zero beside the first character shows that it is UTF-16.
 fn unmarked(octets: &[u8]) -> &'static Encoding {

@@ -2,6 +2,7 @@
 //! acknowledged, and connects to whichever node leads.
 
 use crate::cluster::{Cluster, PATIENCE};
+use leasehold_proto::host::{HostEvent, Reservation};
 use leasehold_proto::identity::Role;
 use leasehold_proto::lease::{Lease, LeaseUpdate, UpdateKind};
 use leasehold_proto::network::Network;
@@ -71,6 +72,8 @@ pub(crate) struct Frontend {
     /// The leases that the store has told it of.
     pub(crate) told: BTreeMap<Prefix, Arc<Lease>>,
     pub(crate) registered: BTreeMap<u128, Arc<Registration>>,
+    pub(crate) reserved: BTreeMap<Prefix, Arc<Reservation>>,
+    pub(crate) knows_hosts: bool,
     pub(crate) outcomes: Vec<BatchOutcome>,
     pub(crate) live: BTreeMap<String, bool>,
     pub(crate) draining: bool,
@@ -104,6 +107,8 @@ impl Frontend {
             traces: Vec::new(),
             connects: 0,
             is_stranger: false,
+            reserved: BTreeMap::new(),
+            knows_hosts: true,
             connection: None,
         }
     }
@@ -115,7 +120,7 @@ impl Frontend {
             resume_index: self.index,
             loaded: self.loaded,
             host: None,
-            knows_hosts: true,
+            knows_hosts: self.knows_hosts,
         })
     }
 
@@ -241,6 +246,10 @@ impl Frontend {
             }
             StoreEvent::Network(network) => self.network = Some(network),
             StoreEvent::PoolDry { .. } | StoreEvent::Superseded { .. } | StoreEvent::GiveBack { .. } => {}
+            StoreEvent::Host(HostEvent::Reservation(reservation)) => {
+                drop(self.reserved.insert(reservation.prefix, reservation))
+            }
+            StoreEvent::Host(_) => {}
             StoreEvent::Draining { on } => self.draining = on,
             StoreEvent::ReconfigureSecret(secret) => self.secret = Some(secret),
             StoreEvent::Reconfigure(order) => self.orders.push(order),

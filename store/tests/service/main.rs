@@ -16,6 +16,7 @@ mod authority;
 mod cluster;
 mod crowd;
 mod frontend;
+mod hosts;
 mod large;
 mod open;
 mod reconfigure;

@@ -4,10 +4,11 @@
 //! server, a person at a terminal is asked. Scripts are asked nothing. Going back to an earlier version is the same as
 //! applying a file with its text.
 
+mod apply;
+mod only;
 mod unserved;
 mod view;
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
@@ -16,12 +17,9 @@ use leasehold_proto::v1;
 
 use super::connect::{AdminError, StoreAccess};
 use super::{AdminCommand, Output, print, print_all};
-use crate::config::{
-    Checked, ConfigError, ConfigErrors, NetworkConfig, differences, in_place_of, network_json, network_toml,
-};
+use crate::config::{ConfigErrors, NetworkConfig, differences, in_place_of, network_json, network_toml};
 use crate::exit::{ExitKind, Failure};
-use crate::output;
-use view::AppliedView;
+use apply::{apply, as_file};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum NetworkAction {
@@ -67,6 +65,9 @@ pub(super) struct How {
     /// Only if no operator has applied another one since this version.
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     expected_version: u64,
+    /// Only what concerns this relationship alone: itself, its pools and its own links, there with the new global options.
+    #[arg(long, value_name = "RELATIONSHIP")]
+    only: Option<String>,
     /// Why, for `history`.
     #[arg(long, value_name = "TEXT")]
     note: Option<String>,
@@ -117,9 +118,7 @@ pub(super) async fn act(
             apply(command, access, &file, how, how.note.clone().unwrap_or_default()).await
         }
         NetworkAction::Rollback { version, how } => {
-            let old = version_of(access, *version, false).await?;
-            let text = network_toml(&understood(Network::from_wire(&old))?).map_err(other)?;
-            let file = NetworkConfig::check_text(&format!("version {version}"), &text).map_err(wrong_file)?;
+            let file = as_file(&version_of(access, *version, false).await?)?;
             let note = how.note.clone().unwrap_or_else(|| format!("rollback to version {version}"));
             apply(command, access, &file, how, note).await
         }
@@ -147,71 +146,6 @@ pub(super) async fn act(
     }
 }
 
-/// Applies a file, after it has told what changes.
-async fn apply(
-    command: &AdminCommand,
-    access: &StoreAccess,
-    file: &Checked<NetworkConfig>,
-    how: &How,
-    note: String,
-) -> Result<String, Failure> {
-    let mut request = v1::ApplyNetworkRequest {
-        network: Some(file.config.to_wire()),
-        expected_version: how.expected_version,
-        dry_run: true,
-        note,
-    };
-    let in_force = match version_of(access, 0, false).await {
-        Ok(network) => Some(network),
-        Err(AdminError::NotFound { .. }) => None,
-        Err(error) => return Err(error.into()),
-    };
-    let planned = access.call(async |mut store| store.apply_network(request.clone()).await).await?;
-    let mut change = AppliedView::of(&planned, how.dry_run);
-    let mut is_felt = !planned.changes.is_empty();
-    if let Some(old) = &in_force {
-        let new = understood(in_place_of(old, file.config.to_wire()));
-        match understood(Network::from_wire(old)).and_then(|old| Ok((old, new?))) {
-            Ok((old, new)) => {
-                change.differences = Some(differences(&old, &new));
-                change.unserved = unserved::ask(access, &old, &new).await;
-                is_felt |= changes_server(&old, &new) || !change.unserved.is_empty();
-            }
-            // The store has accepted it, and decides.
-            Err(error) => output::tell(format_args!("what changes cannot be told: {error}")),
-        }
-    }
-    if !how.dry_run {
-        tell_all(view::changes(&change));
-    }
-    tell_all(planned.warnings);
-    let unseen = unseen_frontends(access, file).await;
-    tell_all(file.warnings.iter().chain(&unseen).map(ToString::to_string));
-    if how.dry_run {
-        return print(command, &change, view::applied);
-    }
-    if is_felt
-        && !how.yes
-        && let Some(mut terminal) = output::terminal()
-    {
-        if !output::ask("Clients will notice this. Apply it?", &mut terminal, &mut std::io::stdin().lock()) {
-            return Err(other("nothing was changed"));
-        }
-        // The answer was about a change of this version.
-        request.expected_version = in_force.map_or(0, |network| network.version);
-    }
-    request.dry_run = false;
-    let answer = access.call(async |mut store| store.apply_network(request.clone()).await).await?;
-    change.version = answer.version;
-    print(command, &change, view::applied)
-}
-
-/// Whether clients of a logical server have to find it anew.
-fn changes_server(old: &Network, new: &Network) -> bool {
-    let duids: BTreeMap<_, _> = old.relationships.iter().map(|r| (&r.name, &r.server_duid)).collect();
-    new.relationships.iter().any(|r| duids.get(&r.name).is_some_and(|duid| **duid != r.server_duid))
-}
-
 /// A version of the configuration as the store has it. 0 is what is in force.
 async fn version_of(access: &StoreAccess, version: u64, stale: bool) -> Result<v1::Network, AdminError> {
     let request = v1::ShowNetworkRequest { stale, version };
@@ -221,20 +155,6 @@ async fn version_of(access: &StoreAccess, version: u64, stale: bool) -> Result<v
         return Err(AdminError::NotFound { message: message.to_owned() });
     }
     Ok(network)
-}
-
-/// Warnings about frontends that a network names and the store has not seen yet. None if the store cannot be asked.
-async fn unseen_frontends(access: &StoreAccess, file: &Checked<NetworkConfig>) -> Vec<ConfigError> {
-    let request = v1::ListFrontendsRequest { stale: false };
-    let answer = access.call(async |mut store| store.list_frontends(request).await).await;
-    // The store also lists frontends that it knows from the network alone. They have no session yet.
-    let has_come = |frontend: &v1::FrontendInfo| frontend.epoch != 0;
-    let seen = answer.map(|answer| answer.frontends.into_iter().filter(has_come).map(|f| f.name).collect());
-    seen.map(|seen| file.unseen_frontends(&seen)).unwrap_or_default()
-}
-
-fn tell_all(lines: impl IntoIterator<Item = String>) {
-    lines.into_iter().for_each(output::tell);
 }
 
 /// A configuration that came from the store.

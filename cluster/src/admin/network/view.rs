@@ -5,6 +5,7 @@ use serde::Serialize;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
+use crate::admin::hosts::waits::{self, WaitView};
 use crate::admin::table::{dash_if_empty, or_dash, table, text};
 use crate::admin::view::{JsonRecord, some};
 use crate::output::harmless;
@@ -20,6 +21,10 @@ pub(super) struct AppliedView {
     pub(super) differences: Option<Vec<String>>,
     /// The relationships with leases that no running frontend would serve, a line each.
     pub(super) unserved: Vec<String>,
+    /// With `--only`: what the whole file would change besides.
+    pub(super) left_out: Vec<String>,
+    /// The changed reservations that wait. `None` if none changed, or if that is not known.
+    pub(super) waits: Option<Vec<WaitView>>,
 }
 
 /// What a new network configuration means for the leases of one pool.
@@ -40,7 +45,15 @@ impl AppliedView {
             other_server: change.other_server,
         };
         let changes = answer.changes.iter().map(change).collect();
-        Self { version: answer.version, dry_run, changes, differences: None, unserved: Vec::new() }
+        Self {
+            version: answer.version,
+            dry_run,
+            changes,
+            differences: None,
+            unserved: Vec::new(),
+            left_out: Vec::new(),
+            waits: None,
+        }
     }
 }
 
@@ -63,7 +76,8 @@ pub(super) fn time_of_day(unix_ms: u64) -> Option<String> {
 
 pub(super) fn applied(view: &AppliedView) -> String {
     if !view.dry_run {
-        return format!("Network version {} is in force.", view.version);
+        let waits = view.waits.as_ref().map(|all| format!("\n{}", waits::summary(all))).unwrap_or_default();
+        return format!("Network version {} is in force.{waits}", view.version);
     }
     let accepted =
         format!("The store accepts it, as version {}. Nothing was changed (--dry-run).", view.version);
@@ -76,7 +90,10 @@ const DIFFERENCES_MAX: usize = 50;
 /// What changes in the network, and what becomes of leases.
 pub(super) fn changes(view: &AppliedView) -> impl Iterator<Item = String> {
     let lines = view.differences.as_ref().map(|lines| differences(lines, DIFFERENCES_MAX));
-    lines.into_iter().chain(pool_changes(view)).chain(view.unserved.iter().cloned())
+    let left_out = (!view.left_out.is_empty()).then(|| {
+        format!("Left for an apply without --only:\n{}", differences(&view.left_out, DIFFERENCES_MAX))
+    });
+    lines.into_iter().chain(pool_changes(view)).chain(view.unserved.iter().cloned()).chain(left_out)
 }
 
 /// What differs between two networks. Of more than `max` lines, the rest is only counted.

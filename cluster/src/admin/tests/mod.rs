@@ -73,6 +73,7 @@ fn info() -> v1::LeaseInfo {
         pool_name: "lan-na".to_owned(),
         frontend: "fe-a".to_owned(),
         cluster_time_ms: 1_000_000,
+        ..Default::default()
     }
 }
 
@@ -309,6 +310,34 @@ impl Admin for Node {
             cluster_time_ms: 1_000_000,
             next: if last == 1 { address(1) } else { Vec::new() },
         }))
+    }
+
+    async fn list_hosts(
+        &self,
+        _: Request<v1::ListHostsRequest>,
+    ) -> Result<Response<v1::ListHostsAnswer>, Status> {
+        Err(Status::unimplemented(""))
+    }
+
+    async fn put_hosts(
+        &self,
+        _: Request<v1::PutHostsRequest>,
+    ) -> Result<Response<v1::ChangeHostsAnswer>, Status> {
+        Err(Status::unimplemented(""))
+    }
+
+    async fn remove_hosts(
+        &self,
+        _: Request<v1::RemoveHostsRequest>,
+    ) -> Result<Response<v1::ChangeHostsAnswer>, Status> {
+        Err(Status::unimplemented(""))
+    }
+
+    async fn list_reservation_waits(
+        &self,
+        _: Request<v1::ListReservationWaitsRequest>,
+    ) -> Result<Response<v1::ListReservationWaitsAnswer>, Status> {
+        Err(Status::unimplemented(""))
     }
 
     async fn list_events(

@@ -115,3 +115,27 @@ async fn versions_are_listed_compared_and_put_in_force_again() {
     let gone = admin(&["--store", &store, "network", "rollback", "9"]).await.unwrap_err();
     assert_eq!((gone.kind, gone.message.as_str()), (ExitKind::Other, "no such version"));
 }
+
+#[tokio::test]
+async fn a_file_is_applied_to_one_relationship_and_then_to_all() {
+    let store = serve(Node::default()).await.to_string();
+    let run = async |line: &[&str]| admin(&[&["--store", &store, "network"], line].concat()).await;
+    let two =
+        NETWORK.to_owned() + &NETWORK.replace("lan", "wan").replace("main", "far").replace(":1::", ":2::");
+    let (_a, old) = file(&two);
+    let (_b, new) = file(&format!("options.sol_max_rt = 3600\nlifetimes.t1 = 0.4\n{two}"));
+    let (_c, moved) = file(&two.replace(":2::", ":3::"));
+    run(&["apply", &old]).await.unwrap();
+    for (file, name, why) in
+        [(&moved, "main", "pool `wan-na` of another"), (&new, "mein", "no [[relationship]]")]
+    {
+        assert!(run(&["apply", file, "--only", name]).await.unwrap_err().message.contains(why));
+    }
+    run(&["apply", &new, "--only", "main"]).await.unwrap();
+    assert_eq!(
+        run(&["diff", "1"]).await.unwrap(),
+        "link lan: option sol_max_rt none → 3600\npool lan-na: t1 0.5 → 0.4"
+    );
+    run(&["apply", &new]).await.unwrap();
+    assert_eq!(run(&["diff", &new]).await.unwrap(), "no difference");
+}

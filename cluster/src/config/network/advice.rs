@@ -104,6 +104,17 @@ pub(super) fn order(network: &Network, places: &[Places], problems: &Problems<'_
     }
 }
 
+/// Warns of classes that have no test, unless a host of the file is a member.
+pub(super) fn classes_without_tests(network: &Network, places: &[Places], problems: &Problems<'_>) {
+    let named: BTreeSet<&String> = network.hosts.iter().flat_map(|host| &host.settings().classes).collect();
+    for (class, place) in network.classes.iter().zip(places) {
+        if class.tests.is_empty() && !named.contains(&class.name) {
+            let (at, path) = place.of_field("name");
+            problems.warn(at, path, "has no test, so only hosts that list it in `classes` are members: for other clients add one, as vendor_class");
+        }
+    }
+}
+
 /// Warns of links without a pool. A frontend serves a link because of its pools, so nobody answers there.
 pub(super) fn unserved_links(network: &Network, places: &[Places], problems: &Problems<'_>) {
     for (link, place) in network.links.iter().zip(places) {

@@ -1,4 +1,4 @@
-//! Reads classes of clients, and single clients (hosts).
+//! Reads classes of clients.
 
 use leasehold_proto::network::keys::CLASS;
 use leasehold_proto::options::octets_text;
@@ -74,21 +74,6 @@ impl NetworkReader {
         table.done();
         self.classes.push(places);
         self.wire.classes.push(class);
-    }
-
-    pub(super) fn read_host(&mut self, mut table: Table<'_>) {
-        let mut places = Places::of(&table);
-        let name = self.name(&mut table, "name", "name the host");
-        let duid = table.required("duid", "write the client's DUID in hexadecimal", parse_duid);
-        self.incomplete |= duid.is_none();
-        if let Some(duid) = &duid {
-            advice::duid(&table, duid.at, &duid.value);
-        }
-        let options = self.read_options(table.table("options"), &mut places);
-        table.done();
-        self.hosts.push(places);
-        let duid = duid.map(|duid| duid.value).unwrap_or_default();
-        self.wire.hosts.push(v1::Host { name, duid, options, ..Default::default() });
     }
 }
 

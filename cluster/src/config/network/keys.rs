@@ -41,7 +41,7 @@ pub(super) fn read_lifetimes(table: Option<Table<'_>>, places: &mut Places) -> O
 }
 
 /// Reads a value, and converts it to its stored form.
-fn value(table: &mut Table<'_>, key: &'static str, notation: Notation) -> Option<u64> {
+pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation) -> Option<u64> {
     let text = match notation {
         Notation::Word(words) => Some(Shape::Word(words)),
         Notation::Lifetime => Some(Shape::Span(Some("infinite"))),

@@ -7,6 +7,8 @@
 mod advice;
 mod clients;
 mod difference;
+mod host_cells;
+mod hosts;
 mod identity;
 mod keys;
 mod links;
@@ -40,6 +42,8 @@ use values::parse_prefix_or_address;
 pub(crate) use advice::hardware_address;
 
 pub(crate) use difference::{differences, in_place_of};
+pub(crate) use host_cells::{HostNotation, host_cell};
+pub(crate) use hosts::KNOWN_BY;
 pub(crate) use schema::schema;
 pub use text::{network_json, network_toml};
 
@@ -217,6 +221,7 @@ impl NetworkReader {
                 advice::order(&network, &self.pools, problems);
                 advice::unserved_links(&network, &self.links, problems);
                 advice::unused_lifetimes(&network, &self.global, &self.links, problems);
+                advice::classes_without_tests(&network, &self.classes, problems);
                 for warning in network.warnings() {
                     let (at, path) = self.place_of(&warning);
                     problems.warn(at, path, warning.message);

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use super::hosts::KNOWN_BY;
 use crate::config::error::Problems;
 
 /// The keys that decide the shape of a pool together.
@@ -13,7 +14,11 @@ const SHAPE: [&str; 6] =
 
 /// For a key: which keys of other items an error about it may follow from. A kind without a key means that the file has
 /// no such item.
-const CAUSES: [((&str, &str), &[&str]); 8] = [
+const CAUSES: [((&str, &str), &[&str]); 12] = [
+    (("host", "link"), &["link", "link.name"]),
+    (("host", "classes"), &["class", "class.name"]),
+    (("host", "addresses"), &["link", "link.prefixes", "pool.addresses", "host.link"]),
+    (("host", "prefixes"), &["link", "pool.prefixes", "pool.delegated_length", "host.link"]),
     (("pool", "link"), &["link", "link.name"]),
     (("pool", "addresses"), &["link.prefixes", "pool.addresses", "pool.prefixes"]),
     (("pool", "prefixes"), &["link.prefixes", "pool.addresses", "pool.prefixes"]),
@@ -51,10 +56,9 @@ impl Unread {
         let causes = CAUSES.iter().find(|((table, key), _)| kind == format!("{table}.{key}"));
         self.paths.contains(path)
             || (SHAPE.contains(&key) && same_item(&SHAPE))
+            || (kind.starts_with("host.") && KNOWN_BY.contains(&key) && same_item(&KNOWN_BY))
             || (is_time(&kind) && self.kinds.iter().any(|kind| is_time(kind)))
             || causes.is_some_and(|(_, keys)| keys.iter().any(|cause| self.kinds.contains(*cause)))
-            // "Has no test" may mean that the test could not be read.
-            || (kind == "class.name" && self.paths.iter().any(|path| path.starts_with(&format!("{item}."))))
     }
 }
 

@@ -5,10 +5,11 @@
 //! machine decides what follows from a declaration.
 
 use super::super::replica::{Replica, lock};
-use super::{AdminService, words};
+use super::{AdminService, reservations, view, words};
 use crate::machine::{Command, ConflictKind, Outcome};
+use leasehold_proto::lease::LeaseState;
 use leasehold_proto::v1;
-use leasehold_proto::words::{Epoch, FrontendId};
+use leasehold_proto::words::{Epoch, FrontendId, Prefix};
 use std::collections::BTreeSet;
 use tonic::Status;
 
@@ -87,18 +88,25 @@ impl AdminService {
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         self.lead(words::no_quorum).await?;
         self.need_present_release()?;
-        let covering = lock(&self.replica).machine.lease_covering(address).map(|lease| lease.prefix);
+        let covering = to_free(&lock(&self.replica), address);
         let nothing = || {
             let address = std::net::Ipv6Addr::from_bits(address);
             Status::not_found(format!("{address} is not leased: there is nothing to free"))
         };
-        let prefix = covering.ok_or_else(nothing)?;
+        let (prefix, mut ended) = covering.ok_or_else(nothing)?;
         match self.propose(Command::EndLease(prefix)).await? {
             Outcome::LeaseEnded(true) => {
                 let mut replica = lock(&self.replica);
                 replica.note_event(&prefix.to_string(), "lease ended", by, true);
-                let lease = replica.machine.lease(prefix).cloned().ok_or_else(nothing)?;
-                Ok(super::view::lease(&replica, &lease))
+                if ended.fixed {
+                    // The reservation may have ended with its lease, and left no record.
+                    let lease = ended.lease.get_or_insert_default();
+                    lease.prefix = Some(prefix.into());
+                    lease.set_state(v1::LeaseState::Released);
+                    lease.state_since_ms = ended.cluster_time_ms;
+                    return Ok(ended);
+                }
+                Ok(view::lease(&replica, replica.machine.lease(prefix).ok_or_else(nothing)?))
             }
             Outcome::LeaseEnded(false) => Err(nothing()),
             other => Err(words::unexpected(&other)),
@@ -172,6 +180,20 @@ impl AdminService {
         });
         v1::ListEventsAnswer { events: events.collect(), cluster_time_ms: replica.time().as_millis() }
     }
+}
+
+/// What `lease free` means by an address: a lease, or a reservation of which only a lost frontend may know a lease.
+fn to_free(replica: &Replica, address: u128) -> Option<(Prefix, v1::LeaseInfo)> {
+    let machine = &replica.machine;
+    if let Some(lease) =
+        reservations::lease_covering(machine, address).filter(|l| l.state != LeaseState::Free)
+    {
+        return Some((lease.prefix, view::lease(replica, &lease)));
+    }
+    // Of two that overlap, one ends and holds the other back.
+    let reservation = machine.reservations_at(Prefix::address(address)).min_by_key(|r| r.host.is_some())?;
+    let cluster_time_ms = replica.time().as_millis();
+    Some((reservation.prefix, v1::LeaseInfo { fixed: true, cluster_time_ms, ..Default::default() }))
 }
 
 /// Checks that a frontend is configured, or had a session.

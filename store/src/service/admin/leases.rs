@@ -3,6 +3,7 @@
 //! A list does not show one single moment. Each piece is as of when it was read, and none is older than the call.
 
 use super::super::replica::{SharedReplica, lock};
+use super::reservations::leases_above;
 use super::{view, words};
 use crate::machine::Machine;
 use futures::stream::{self, Stream};
@@ -10,11 +11,10 @@ use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::v1;
 use leasehold_proto::words::{Duid, LinkId, Prefix};
 use std::collections::VecDeque;
-use std::ops::Bound;
 use tonic::Status;
 
 /// The most records that are looked at while the lock is held once.
-const PIECE_LOOKED_AT: usize = 8192;
+pub(super) const PIECE_LOOKED_AT: usize = 8192;
 /// The most records that one piece lists.
 const PIECE_LISTED: usize = 512;
 
@@ -79,20 +79,21 @@ fn is_of(client: &Duid, wanted: &Duid) -> bool {
 /// How many of the wanted leases belong to clients that accepted Reconfigure (SV-401).
 pub(super) async fn count_reconfigurable(replica: &SharedReplica, filter: &Filter) -> u64 {
     let mut count = 0;
-    let mut from = Bound::Unbounded;
+    let mut after = None;
     loop {
         let last = {
             let replica = lock(replica);
             let mut last: Option<Prefix> = None;
-            for lease in replica.machine.leases_from(from).take(PIECE_LOOKED_AT) {
-                last = Some(lease.prefix);
+            for (prefix, lease) in leases_above(&replica.machine, after).take(PIECE_LOOKED_AT) {
+                last = Some(prefix);
+                let Some(lease) = &lease else { continue };
                 let accepts = lease.extra.as_ref().is_some_and(|extra| extra.reconfigure);
                 count += u64::from(accepts && filter.wants(lease, &replica.machine));
             }
             last
         };
         let Some(last) = last else { return count };
-        from = Bound::Excluded(last);
+        after = Some(last);
         tokio::task::yield_now().await;
     }
 }
@@ -101,7 +102,7 @@ pub(super) async fn count_reconfigurable(replica: &SharedReplica, filter: &Filte
 struct Listing {
     replica: SharedReplica,
     filter: Filter,
-    from: Bound<Prefix>,
+    after: Option<Prefix>,
     ended: bool,
     ready: VecDeque<v1::LeaseInfo>,
 }
@@ -111,7 +112,7 @@ pub(super) fn stream(
     replica: SharedReplica,
     filter: Filter,
 ) -> impl Stream<Item = Result<v1::LeaseInfo, Status>> + Send {
-    let listing = Listing { replica, filter, from: Bound::Unbounded, ended: false, ready: VecDeque::new() };
+    let listing = Listing { replica, filter, after: None, ended: false, ready: VecDeque::new() };
     stream::unfold(listing, |mut listing| async move {
         // Each turn looks at further records, so the loop ends.
         while listing.ready.is_empty() && !listing.ended {
@@ -127,18 +128,19 @@ impl Listing {
     fn read_piece(&mut self) {
         let replica = lock(&self.replica);
         let mut last = None;
-        for lease in replica.machine.leases_from(self.from).take(PIECE_LOOKED_AT) {
+        for (prefix, lease) in leases_above(&replica.machine, self.after).take(PIECE_LOOKED_AT) {
             if self.ready.len() >= PIECE_LISTED || self.filter.left == 0 {
                 break;
             }
-            last = Some(lease.prefix);
+            last = Some(prefix);
+            let Some(lease) = &lease else { continue };
             if self.filter.wants(lease, &replica.machine) {
                 self.filter.left -= 1;
                 self.ready.push_back(view::lease(&replica, lease));
             }
         }
         match last {
-            Some(last) => self.from = Bound::Excluded(last),
+            Some(last) => self.after = Some(last),
             None => self.ended = true,
         }
     }

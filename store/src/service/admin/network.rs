@@ -8,7 +8,7 @@ use super::super::replica::lock;
 use super::{AdminService, operator, warnings, words};
 use crate::machine::{Command, NetworkRefusal, Outcome};
 use leasehold_proto::identity::Caller;
-use leasehold_proto::network::complete;
+use leasehold_proto::network::{Network, complete};
 use leasehold_proto::v1;
 use tonic::Status;
 
@@ -94,6 +94,11 @@ impl AdminService {
         let mut network = request.network.clone().unwrap_or_default();
         complete(&mut network, machine.written_network().as_ref());
         machine.check_network(&network).map_err(refusal)?;
+        if let Err(refusal) = super::hosts::need_frontends_with_hosts(&replica)
+            && Network::from_wire(&network).ok().is_none_or(|network| network.needs_hosts())
+        {
+            return Err(refusal);
+        }
         let changes = machine.consequences(&network);
         let links = network.links.iter().map(|link| link.name.as_str()).collect();
         let warnings = warnings::unknown_links(&replica, &links);

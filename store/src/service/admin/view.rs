@@ -5,7 +5,7 @@ use crate::machine::{RangeStanding, RangeView, SessionView};
 use crate::raft::{MemberMetrics, NodeMetrics, NodeRole};
 use leasehold_proto::lease::Lease;
 use leasehold_proto::v1;
-use leasehold_proto::words::{Epoch, FrontendId};
+use leasehold_proto::words::{Epoch, FrontendId, PoolId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -13,7 +13,12 @@ use std::time::Duration;
 pub(super) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
     let machine = &replica.machine;
     let link = machine.network().and_then(|n| n.link(lease.binding.link));
+    let fixed = lease.pool == PoolId(0);
+    // An older lease was promised to the host that had the reservation before.
+    let reservation = machine.reservation(lease.prefix).filter(|r| fixed && lease.born >= r.since);
     v1::LeaseInfo {
+        fixed,
+        host: reservation.map(|r| super::reservations::host_name(machine, r)).unwrap_or_default(),
         lease: Some(v1::Lease::from(lease)),
         link_name: link.map(|l| l.name.clone()).unwrap_or_default(),
         pool_name: machine.pool(lease.pool).map(|p| p.name.clone()).unwrap_or_default(),

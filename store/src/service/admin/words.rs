@@ -124,7 +124,8 @@ pub(super) fn unknown<'n>(kind: &str, name: &str, known: impl Iterator<Item = &'
     })
 }
 
-fn listed(names: &[&str]) -> String {
+/// Some names, and how many more there are.
+pub(super) fn listed(names: &[&str]) -> String {
     let more = names.len().saturating_sub(NAMES_MAX);
     let shown = names.iter().take(NAMES_MAX).copied().collect::<Vec<_>>().join(", ");
     if more == 0 { shown } else { format!("{shown} and {more} more") }

@@ -101,3 +101,11 @@ fn a_renamed_pool_is_told_as_such_with_what_else_changes() {
         ["pool wan-na: renamed to uplink", "pool uplink: renew only false → true"]
     );
 }
+
+#[test]
+fn a_host_is_told_key_by_key() {
+    assert_eq!(
+        said(&[("2001:db8:2::9", "2001:db8:2::a")]),
+        ["host router: addresses: 2001:db8:2::a added, 2001:db8:2::9 taken out"]
+    );
+}

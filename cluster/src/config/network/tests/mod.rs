@@ -216,7 +216,6 @@ fn errors_of_definitions_classes_and_hosts_point_at_their_line() {
     );
     let rules = "n.toml:3: option[1].code: 23 is `dns_servers`, which needs no definition
 n.toml:8: option[2].type: a list cannot tell where one item of open length ends: give each a length, as len16(string)*
-n.toml:10: class[1].name: has no test: say by what a client of this class is known, as vendor_class
 n.toml:12: class[2].name: `empty` is used twice: names are unique";
     // A DUID that could not be read does not stop the other rules from being checked.
     let short = "n.toml:16: host[1].duid: a DUID is 3 to 130 octets long, not 2";

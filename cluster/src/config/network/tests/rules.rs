@@ -1,7 +1,6 @@
 //! Rules about who may speak, what relays may supply, and at which line errors about lifetimes are reported.
 
-use super::super::network_toml;
-use super::{LEAST, errors, read};
+use super::*;
 
 #[test]
 fn sec_04_an_empty_list_of_who_is_let_in_is_refused_since_it_would_let_everybody_in() {
@@ -95,4 +94,25 @@ fn no_error_is_told_twice() {
         let said = errors(text);
         assert_eq!(said.lines().count(), said.lines().collect::<BTreeSet<_>>().len(), "{said}");
     }
+}
+
+#[test]
+fn a_slip_in_a_host_is_one_error_at_its_key() {
+    for (keys, error) in [
+        ("link_layer = 'zz'", "link_layer: `zz` is not"),
+        ("addresses = '2001:db8:1::9/64'\ninterface_id = 'p'", "addresses: `2001:db8:1::9/64` has a length"),
+        ("addresses = '2001:db8:2::9'\ninterface_id = 'p'", "addresses: 2001:db8:2::9 is in none"),
+    ] {
+        let said = errors(&format!("[[host]]\nname = 'h'\n{keys}\n{LEAST}"));
+        assert!(said.starts_with(&format!("n.toml:3: host[1].{error}")) && !said.contains('\n'), "{said}");
+    }
+}
+
+#[test]
+fn a_class_without_a_test_is_warned_of_unless_a_host_lists_it() {
+    let told = |host| {
+        NetworkConfig::check_text("n", &format!("[[class]]\nname = 'c'\n{host}{LEAST}")).unwrap().warnings
+    };
+    assert!(told("")[0].message.starts_with("has no test"));
+    assert_eq!(told("[[host]]\nname = 'h'\ninterface_id = 'p'\nclasses = ['c']\n"), []);
 }

@@ -1,7 +1,8 @@
 //! How classes, hosts, links, pools and relationships are written in a file.
 
+use leasehold_proto::convert;
 use leasehold_proto::network::Link;
-use leasehold_proto::network::keys::{AUTO, CLASS, LIFETIMES, LIMITS, LINK, POOL, RELATIONSHIP};
+use leasehold_proto::network::keys::{AUTO, CLASS, LIFETIMES, LIMITS, LINK, Notation, POOL, RELATIONSHIP};
 use leasehold_proto::options::{Dictionary, octets_text};
 use leasehold_proto::pool::Pool;
 use leasehold_proto::v1;
@@ -10,8 +11,9 @@ use serde::Serialize;
 
 use super::options::OptionsText;
 use crate::config::network::clients::TESTS;
+use crate::config::network::hosts::known_by;
 use crate::config::network::identity::colons;
-use crate::config::network::keys::KeyValues;
+use crate::config::network::keys::{KeyValues, text};
 use crate::config::network::links::said;
 use crate::config::network::values::addresses_text;
 
@@ -50,22 +52,31 @@ fn test(wire: &v1::ClientTest) -> Option<(String, toml::Value)> {
     Some((test.key.to_owned(), values.into()))
 }
 
-#[derive(Serialize)]
-pub(super) struct HostText {
-    name: String,
-    duid: String,
-    #[serde(skip_serializing_if = "OptionsText::is_empty")]
-    options: OptionsText,
-}
-
-impl HostText {
-    pub(super) fn of(dictionary: &Dictionary, wire: v1::Host) -> Self {
-        Self {
-            duid: colons(&wire.duid),
-            options: OptionsText::of(dictionary, wire.options.as_ref()),
-            name: wire.name,
-        }
+/// The keys of a host that say something.
+pub(in crate::config::network) fn host(dictionary: &Dictionary, mut wire: v1::Host) -> KeyValues {
+    let mut keys = vec![("name", wire.name.as_str().into()), ("link", wire.link.as_str().into())];
+    keys.extend(
+        TESTS.iter().filter_map(|test| Some((test.key, (test.write)(known_by(&mut wire, test.key)?).into()))),
+    );
+    for (key, is_address) in [("addresses", true), ("prefixes", false)] {
+        let fixed =
+            wire.fixed.iter().flat_map(convert::prefix).filter(|fixed| fixed.is_address() == is_address);
+        keys.push((key, toml::Value::Array(fixed.map(|fixed| fixed.to_string().into()).collect())));
     }
+    keys.push(("hostname", wire.hostname.into()));
+    for (key, secs) in
+        [("preferred_lifetime", wire.preferred_lifetime_secs), ("valid_lifetime", wire.valid_lifetime_secs)]
+    {
+        keys.extend(text(Notation::Lifetime, (secs != 0).then_some(secs.into())).map(|value| (key, value)));
+    }
+    keys.push(("classes", wire.classes.into()));
+    keys.push(("options", OptionsText::of(dictionary, wire.options.as_ref()).0.into()));
+    keys.retain(|(_, value)| match value {
+        toml::Value::Array(items) => !items.is_empty(),
+        toml::Value::Table(table) => !table.is_empty(),
+        other => other.as_str() != Some(""),
+    });
+    KeyValues(keys)
 }
 
 #[derive(Serialize)]

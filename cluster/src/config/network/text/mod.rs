@@ -15,7 +15,8 @@ use leasehold_proto::v1;
 use serde::Serialize;
 
 use super::keys::KeyValues;
-use items::{AutoText, ClassText, HostText, LinkText, PoolText, RelationshipText};
+pub(super) use items::host;
+use items::{AutoText, ClassText, LinkText, PoolText, RelationshipText};
 use options::OptionsText;
 
 /// The same as [`network_toml`], as a value.
@@ -66,7 +67,7 @@ struct NetworkText {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     class: Vec<ClassText>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    host: Vec<HostText>,
+    host: Vec<KeyValues>,
     link: Vec<LinkText>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pool: Vec<PoolText>,
@@ -106,7 +107,7 @@ fn text(network: &Network) -> NetworkText {
         option: wire.definitions,
         options: OptionsText::of(&dictionary, wire.options.as_ref()),
         class: wire.classes.into_iter().map(|class| ClassText::of(&dictionary, class)).collect(),
-        host: wire.hosts.into_iter().map(|host| HostText::of(&dictionary, host)).collect(),
+        host: wire.hosts.into_iter().map(|wire| host(&dictionary, wire)).collect(),
         link: links.map(|(link, wire)| LinkText::of(&dictionary, link, wire)).collect(),
         pool: pools.map(|(pool, wire)| PoolText::of(&dictionary, pool, wire)).collect(),
         relationship: wire.relationships.into_iter().map(RelationshipText::of).collect(),

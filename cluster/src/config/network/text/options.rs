@@ -5,7 +5,7 @@ use leasehold_proto::v1;
 use serde::Serialize;
 
 #[derive(Serialize)]
-pub(super) struct OptionsText(toml::Table);
+pub(super) struct OptionsText(pub(super) toml::Table);
 
 impl OptionsText {
     pub(super) fn of(dictionary: &Dictionary, wire: Option<&v1::DhcpOptions>) -> Self {

@@ -1,0 +1,119 @@
+//! Finds the header of a table of hosts, its separator, and what its columns mean.
+
+use leasehold_proto::words::did_you_mean;
+
+use crate::config::KNOWN_BY;
+
+/// The keys of a host in the order of an export, each with its titles as [`plain`] gives them. Of two columns for one
+/// key, that with the earlier title counts.
+pub(super) const COLUMNS: [(&str, &str); 14] = [
+    ("name", "name host devicename device computername computer clientname"),
+    ("link", "link linkname"),
+    ("duid", "duid clientduid dhcpv6duid clientid clientidentifier"),
+    (
+        "link_layer",
+        "linklayer linklayeraddress macaddress mac macaddr macadresse hardwareaddress hwaddress hwaddr physicaladdress ethernetaddress ethernet lladdr",
+    ),
+    ("interface_id", "interfaceid"),
+    ("remote_id", "remoteid"),
+    ("subscriber_id", "subscriberid"),
+    (
+        "addresses",
+        "addresses ipv6addresses ipv6address ipv6addr ipv6adresse ipv6 ip6 fixedaddress6 fixedaddress ipaddresses ipaddress ipaddr ipadresse ip address",
+    ),
+    ("prefixes", "prefixes delegatedprefixes delegatedprefix fixedprefix6 ipv6prefixes ipv6prefix prefix pd"),
+    ("hostname", "hostname fqdn dnsname"),
+    ("preferred_lifetime", "preferredlifetime"),
+    ("valid_lifetime", "validlifetime leasetime"),
+    ("classes", "classes clientclasses class"),
+    ("options", "options"),
+];
+
+/// The header is looked for in this many lines.
+const LINES_MAX: usize = 100;
+
+/// The row with the titles of the columns.
+pub(super) struct Header {
+    /// Where it begins in the text.
+    pub(super) at: usize,
+    pub(super) separator: u8,
+    pub(super) titles: Vec<String>,
+    /// For each column; `None` if it is not read.
+    pub(super) keys: Vec<Option<&'static str>>,
+}
+
+/// A reader that takes rows of any length.
+pub(super) fn reader(text: &str, separator: u8) -> csv::Reader<&[u8]> {
+    csv::ReaderBuilder::new()
+        .delimiter(separator)
+        .has_headers(false)
+        .flexible(true)
+        .from_reader(text.as_bytes())
+}
+
+/// A title without case, spaces, signs, and a remark in brackets.
+fn plain(title: &str) -> String {
+    title
+        .chars()
+        .take_while(|c| !"([".contains(*c))
+        .filter(|c| c.is_alphanumeric())
+        .flat_map(char::to_lowercase)
+        .collect()
+}
+
+impl Header {
+    /// Takes the first of the lines and separators that give the most known titles.
+    pub(super) fn find(text: &str) -> Result<Self, String> {
+        let first = text.lines().next().unwrap_or_default().to_ascii_lowercase();
+        let named = first.trim_start_matches('"').strip_prefix("sep=").and_then(|rest| rest.bytes().next());
+        let separators = named.filter(u8::is_ascii).map_or_else(|| b",;\t|".to_vec(), |named| vec![named]);
+        let starts = std::iter::once(0).chain(text.match_indices('\n').map(|(at, _)| at + 1)).take(LINES_MAX);
+        let tried = starts
+            .flat_map(|at| separators.iter().filter_map(move |separator| Self::read(text, at, *separator)));
+        let header = tried.min_by_key(|header| std::cmp::Reverse(header.keys.iter().flatten().count())).ok_or(
+            "has no header: one of its first lines must name the columns, as `name,mac,address`, with one of `duid`, `mac`, \
+             `interface_id`, `remote_id` and `subscriber_id`",
+        )?;
+        let is_twice = |key: &&str| header.keys.iter().filter(|other| **other == Some(*key)).count() > 1;
+        match header.keys.iter().flatten().copied().find(is_twice) {
+            Some(key) => Err(format!("has two columns for `{key}`: merge them, or give one another title")),
+            None => Ok(header),
+        }
+    }
+
+    fn read(text: &str, at: usize, separator: u8) -> Option<Self> {
+        let record = reader(&text[at..], separator).into_records().next()?.ok()?;
+        let meaning = |title: &str| {
+            let title = plain(title);
+            COLUMNS
+                .iter()
+                .find_map(|(key, titles)| Some((*key, titles.split(' ').position(|known| known == title)?)))
+        };
+        let meanings: Vec<_> = record.iter().map(meaning).collect();
+        let is_best = |(key, rank): &(&str, usize)| {
+            meanings.iter().flatten().all(|other| other.0 != *key || other.1 >= *rank)
+        };
+        let keys: Vec<_> =
+            meanings.iter().map(|meaning| meaning.filter(is_best).map(|(key, _)| key)).collect();
+        let titles = record.iter().map(str::to_owned).collect();
+        keys.iter().flatten().any(|key| KNOWN_BY.contains(key)).then_some(Self {
+            at,
+            separator,
+            titles,
+            keys,
+        })
+    }
+
+    /// A warning for each column with a title that is not read.
+    pub(super) fn ignored(&self) -> impl Iterator<Item = String> {
+        let unread = self
+            .titles
+            .iter()
+            .zip(&self.keys)
+            .filter(|(title, key)| key.is_none() && !title.trim().is_empty());
+        unread.map(|(title, _)| {
+            let missing = COLUMNS.iter().map(|(key, _)| *key).filter(|key| !self.keys.contains(&Some(key)));
+            format!("column `{}` is not read{}", title.trim(), did_you_mean(&plain(title), missing))
+        })
+    }
+}

@@ -1,0 +1,156 @@
+//! Lists and exports hosts.
+
+use std::collections::BTreeSet;
+
+use clap::Args;
+use leasehold_proto::words::Prefix;
+use leasehold_proto::{convert, v1};
+use leasehold_store::machine::HOSTS_AT_ONCE;
+use serde::ser::SerializeMap;
+use serde::{Serialize, Serializer};
+
+use super::columns::COLUMNS;
+use super::waits::{self, WaitView};
+use super::{notation, sheet};
+use crate::admin::connect::{AdminError, StoreAccess};
+use crate::admin::table::{dash_if_empty, table, text};
+use crate::admin::{AdminCommand, print};
+use crate::config::{KNOWN_BY, host_cell};
+use crate::exit::{ExitKind, Failure};
+
+#[derive(Args, Debug, Default, PartialEq)]
+pub(super) struct Filter {
+    /// The host of this name.
+    #[arg(long)]
+    name: Option<String>,
+    /// Hosts that have this address, or something in this prefix.
+    #[arg(long)]
+    address: Option<Prefix>,
+    /// Only reservations that wait to begin or to end, and their hosts.
+    #[arg(long)]
+    waiting: bool,
+    /// List at most this number of hosts, and of waits.
+    #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
+    limit: usize,
+}
+
+#[derive(Serialize)]
+struct ListView {
+    hosts: Vec<HostView>,
+    waits: Vec<WaitView>,
+}
+
+struct HostView {
+    values: Vec<(&'static str, toml::Value)>,
+    source: &'static str,
+}
+
+/// Has every key, so that programs need not ask whether one is there.
+impl Serialize for HostView {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(None)?;
+        let no_items = toml::Value::Array(Vec::new());
+        for (key, _) in COLUMNS {
+            let value = self.values.iter().find(|(known, _)| *known == key).map(|(_, value)| value);
+            map.serialize_entry(
+                key,
+                &value.or(matches!(key, "addresses" | "prefixes" | "classes").then_some(&no_items)),
+            )?;
+        }
+        map.serialize_entry("source", self.source)?;
+        map.end()
+    }
+}
+
+/// Reads hosts piece by piece, until `take` wants no more.
+async fn each(
+    access: &StoreAccess,
+    mut request: v1::ListHostsRequest,
+    mut take: impl FnMut(v1::HostInfo) -> bool,
+) -> Result<(), AdminError> {
+    loop {
+        let piece = access.call(async |mut store| store.list_hosts(request.clone()).await).await?;
+        if !piece.hosts.into_iter().all(&mut take) || piece.next.is_none() {
+            return Ok(());
+        }
+        request.from = piece.next;
+    }
+}
+
+pub(super) async fn list(
+    command: &AdminCommand,
+    access: &StoreAccess,
+    filter: &Filter,
+) -> Result<String, Failure> {
+    let stale = command.stale;
+    let notation = notation(access, stale).await?;
+    let limit = if filter.limit == 0 { usize::MAX } else { filter.limit };
+    let mut waits = waits::all(access, stale).await?;
+    waits.retain(|wait| {
+        filter.name.as_ref().is_none_or(|name| wait.host == *name)
+            && filter
+                .address
+                .is_none_or(|at| wait.prefix.iter().flat_map(convert::prefix).any(|p| p.overlaps(at)))
+    });
+    waits.truncate(limit);
+    let pieces: Vec<Vec<String>> = if filter.waiting {
+        let names: BTreeSet<String> = waits.iter().map(|wait| wait.host.clone()).collect();
+        Vec::from_iter(names).chunks(HOSTS_AT_ONCE).map(<[_]>::to_vec).collect()
+    } else {
+        vec![filter.name.as_slice().to_vec()]
+    };
+    let mut hosts = Vec::new();
+    for names in pieces {
+        let request = v1::ListHostsRequest { stale, names, at: filter.address.map(Into::into), from: None };
+        let take = |info: v1::HostInfo| {
+            let mut values = notation.values(info.host.unwrap_or_default());
+            values.shrink_to_fit();
+            hosts.push(HostView { values, source: if info.in_file { "file" } else { "store" } });
+            hosts.len() < limit
+        };
+        each(access, request, take).await?;
+    }
+    print(command, &ListView { hosts, waits: waits.into_iter().map(WaitView::of).collect() }, lines)
+}
+
+fn lines(view: &ListView) -> String {
+    let mut rows = table(["host", "source", "link", "known by", "reserved", "settings"]);
+    for host in &view.hosts {
+        let [mut name, mut link, mut known_by, mut reserved, mut settings] = [const { Vec::new() }; 5];
+        for (key, value) in &host.values {
+            let cell = host_cell(key, value);
+            match *key {
+                "name" => name.push(cell),
+                "link" => link.push(cell),
+                "addresses" | "prefixes" => reserved.push(cell),
+                "options" => settings.push("options".to_owned()),
+                _ if KNOWN_BY.contains(key) => known_by.push(format!("{key}={cell}")),
+                _ => settings.push(format!("{key}={cell}")),
+            }
+        }
+        rows.add_row(
+            [name, vec![host.source.to_owned()], link, known_by, reserved, settings]
+                .map(|parts| dash_if_empty(&parts.join(" "))),
+        );
+    }
+    let waits: Vec<String> = view.waits.iter().map(WaitView::line).collect();
+    format!("{}\n\n{}", text(&rows), waits.join("\n"))
+}
+
+/// The store's hosts as CSV. Those of the network file could not be imported again.
+pub(super) async fn export(access: &StoreAccess, stale: bool) -> Result<String, Failure> {
+    let notation = notation(access, stale).await?;
+    let mut out = csv::Writer::from_writer(Vec::new());
+    let mut written = out.write_record(COLUMNS.map(|(key, _)| key));
+    let take = |info: v1::HostInfo| {
+        if let Some(host) = info.host.filter(|_| !info.in_file) {
+            written = out.write_record(sheet::cells(&notation, host));
+        }
+        written.is_ok()
+    };
+    each(access, v1::ListHostsRequest { stale, ..Default::default() }, take).await?;
+    written
+        .and_then(|()| Ok(out.flush()?))
+        .map_err(|error| Failure::new(ExitKind::Other, format!("cannot write CSV: {error}")))?;
+    Ok(String::from_utf8_lossy(out.get_ref()).into_owned())
+}

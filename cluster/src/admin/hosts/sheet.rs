@@ -1,0 +1,233 @@
+//! Reads hosts from CSV as people and spreadsheets save it, row by row, and writes their rows.
+
+use std::collections::{BTreeMap, HashMap};
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+use csv::StringRecord;
+use leasehold_proto::v1;
+use leasehold_proto::words::Duid;
+use prost::Message;
+
+use super::columns::{COLUMNS, Header, reader};
+use super::names;
+use crate::config::{HostNotation, host_cell, spreadsheet_text};
+
+/// The longest file, in octets: 256 for each host that a store can keep.
+const OCTETS_MAX: u64 = 1 << 30;
+/// A host above this size is not sent. The store would refuse its whole piece.
+const HOST_OCTETS_MAX: usize = 64 << 10;
+/// What people write into a cell that has no value.
+const NOTHING: [&str; 9] = ["-", "--", "\u{2013}", "\u{2014}", "n/a", "#n/a", "na", "none", "null"];
+
+/// A host, and the line in which it begins.
+#[derive(Debug)]
+pub(super) struct Row {
+    pub(super) line: Option<usize>,
+    pub(super) host: v1::Host,
+}
+
+/// The text of a file, and whether its encoding is a guess.
+pub(super) fn read(path: &Path) -> Result<(String, bool), String> {
+    let mut octets = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(OCTETS_MAX + 1).read_to_end(&mut octets));
+    if read.map_err(|error| format!("cannot be read: {error}"))? as u64 > OCTETS_MAX {
+        return Err(format!("is longer than {} MiB: import it in parts", OCTETS_MAX >> 20));
+    }
+    spreadsheet_text(&octets)
+}
+
+/// A table that is being read.
+pub(super) struct Sheet<'t> {
+    text: &'t str,
+    header: Header,
+    reader: csv::Reader<&'t [u8]>,
+    /// The offset and the line of the last row.
+    at: usize,
+    line: usize,
+    /// The line of each name so far.
+    names: HashMap<String, usize>,
+    about_file: Vec<String>,
+    /// By its kind: the first warning, and in how many more rows it would be given.
+    about_rows: BTreeMap<&'static str, (String, usize)>,
+}
+
+impl<'t> Sheet<'t> {
+    /// Takes what [`read`] gives.
+    pub(super) fn new(text: &'t str, is_guessed: bool) -> Result<Self, String> {
+        let header = Header::find(text)?;
+        let guess = is_guessed.then(|| "is not Unicode, and was read as Windows-1252".to_owned());
+        Ok(Self {
+            text,
+            reader: reader(&text[header.at..], header.separator),
+            at: 0,
+            line: 1,
+            names: HashMap::new(),
+            about_file: header.ignored().chain(guess).collect(),
+            about_rows: BTreeMap::new(),
+            header,
+        })
+    }
+
+    /// The warnings so far, each to stand after `FILE:`.
+    pub(super) fn notes(&self) -> impl Iterator<Item = String> {
+        let of_rows = self.about_rows.values().map(|(first, more)| match more {
+            0 => first.clone(),
+            1 => format!("{first} (likewise in 1 more row)"),
+            _ => format!("{first} (likewise in {more} more rows)"),
+        });
+        self.about_file.iter().map(|note| format!(" warning: {note}")).chain(of_rows)
+    }
+
+    fn note(&mut self, kind: &'static str, words: impl std::fmt::Display) {
+        let first = || (format!("{}: warning: {words}", self.line), 0);
+        self.about_rows.entry(kind).and_modify(|(_, more)| *more += 1).or_insert_with(first);
+    }
+
+    fn offset(&self) -> usize {
+        usize::try_from(self.reader.position().byte()).map_or(self.text.len(), |read| self.header.at + read)
+    }
+
+    /// The next row, and why it cannot be taken.
+    pub(super) fn next_row(&mut self, notation: &mut HostNotation) -> Option<(Row, Option<String>)> {
+        let mut record = StringRecord::with_capacity(256, self.header.keys.len());
+        loop {
+            let from = self.offset();
+            // The text is in memory and is UTF-8, so reading cannot fail.
+            self.reader.read_record(&mut record).ok().filter(|has_more| *has_more)?;
+            // The reader's own numbers of lines are off after empty lines, and with CRLF.
+            let raw = self.text[from..self.offset()].trim_start_matches(['\r', '\n']);
+            let begin = self.offset() - raw.len();
+            self.line += self.text[self.at..begin].matches('\n').count();
+            self.at = begin;
+            let filled = record.iter().filter(|cell| !trimmed(cell).is_empty()).count();
+            let is_comment = raw.starts_with('#');
+            if filled == 0 || record == self.header.titles || is_comment && filled == 1 {
+                continue;
+            }
+            let mut host = v1::Host::default();
+            let lines = raw.lines().count();
+            let error = if lines > 1 && !has_closed_quotes(raw, self.header.separator) {
+                Some(format!(
+                    "has a quotation mark that is not closed, so {lines} lines were not read: close it"
+                ))
+            } else if is_comment {
+                self.note("comment", "begins with `#`, and is left out");
+                continue;
+            } else {
+                self.fill(&mut host, &record, notation).and_then(|()| self.name(&mut host)).err()
+            };
+            return Some((Row { line: Some(self.line), host }, error));
+        }
+    }
+
+    fn fill(
+        &mut self,
+        host: &mut v1::Host,
+        record: &StringRecord,
+        notation: &mut HostNotation,
+    ) -> Result<(), String> {
+        if record.iter().skip(self.header.keys.len()).any(|cell| !trimmed(cell).is_empty()) {
+            return Err(
+                "has more cells than the header: put a cell that holds the separator into quotation marks"
+                    .to_owned(),
+            );
+        }
+        let cells = self
+            .header
+            .keys
+            .iter()
+            .zip(record)
+            .filter_map(|(key, cell)| Some(((*key)?, value((*key)?, cell)?)));
+        let mut cells: Vec<(&str, &str)> = cells.collect();
+        if ["duid", "link_layer"].iter().all(|wanted| cells.iter().any(|(key, _)| key == wanted)) {
+            cells.retain(|(key, _)| *key != "link_layer");
+            self.note("both", "has a DUID and a hardware address: the host is known by the DUID");
+        }
+        let errors: Vec<String> =
+            cells.iter().filter_map(|(key, text)| notation.set(host, key, text).err()).collect();
+        if !errors.is_empty() {
+            return Err(errors.join("; "));
+        }
+        if !cells.iter().any(|(key, _)| crate::config::KNOWN_BY.contains(key)) {
+            return Err(
+                "names no client: give its DUID, its hardware address, or what its relay says".to_owned()
+            );
+        }
+        if host.encoded_len() > HOST_OCTETS_MAX {
+            return Err("is far too long for a host: put options into a class".to_owned());
+        }
+        if let Some(odd) = odd_duid(host) {
+            self.note("duid", odd);
+        }
+        Ok(())
+    }
+
+    /// Sees to it that the host has a name, and that no row before has the same.
+    fn name(&mut self, host: &mut v1::Host) -> Result<(), String> {
+        if let Some(name) = names::derived(host) {
+            self.note(
+                "name",
+                format_args!(
+                    "has no name of small letters, digits, `-` and `.`: the host is called `{name}`"
+                ),
+            );
+            host.name = name;
+        }
+        match *self.names.entry(host.name.clone()).or_insert(self.line) {
+            first if first == self.line => Ok(()),
+            first => Err(format!("line {first} has this name already: merge the two rows, or rename one")),
+        }
+    }
+}
+
+/// Whether each cell that begins with a quotation mark ends with one. If not, the reader has run on into other rows.
+fn has_closed_quotes(row: &str, separator: u8) -> bool {
+    let mut after_closing = row.split('"').step_by(2).skip(1);
+    row.matches('"').count().is_multiple_of(2)
+        && after_closing.all(|part| {
+            part.bytes().next().is_none_or(|next| next == separator || next.is_ascii_whitespace())
+        })
+}
+
+fn trimmed(cell: &str) -> &str {
+    cell.trim_matches(|c: char| c.is_whitespace() || matches!(c, '\u{feff}' | '\u{200b}' | '\u{1a}'))
+}
+
+/// What a cell says, without padding and the marks that have a spreadsheet keep it as text.
+fn value<'c>(key: &str, cell: &'c str) -> Option<&'c str> {
+    let cell = trimmed(cell);
+    let quoted =
+        cell.strip_prefix('=').unwrap_or(cell).strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+    let text = quoted.filter(|inside| !inside.contains('"')).or(cell.strip_prefix('\'')).unwrap_or(cell);
+    // Where names stand, a word may be meant as it is.
+    let takes_words = key.ends_with("name") || key.ends_with("_id") || key == "link" || key == "classes";
+    let is_nothing = NOTHING.iter().any(|word| cell.eq_ignore_ascii_case(word))
+        && !(takes_words && cell.starts_with(char::is_alphabetic));
+    (!text.is_empty() && !is_nothing).then_some(text)
+}
+
+/// The warning about a DUID that no client has.
+pub(super) fn odd_duid(host: &v1::Host) -> Option<String> {
+    let duid = Duid::new(&host.duid).ok()?;
+    if duid.looks_like_link_layer() {
+        return Some(format!(
+            "DUID `{duid}` looks like a hardware address: give it as the link-layer address"
+        ));
+    }
+    duid.odd_form().map(|odd| format!("DUID `{duid}` {odd}"))
+}
+
+/// The row of a host in an export. No cell begins as a formula does.
+pub(super) fn cells(notation: &HostNotation, host: v1::Host) -> [String; COLUMNS.len()] {
+    let values = notation.values(host);
+    COLUMNS.map(|(key, _)| {
+        let cell = values
+            .iter()
+            .find(|(known, _)| *known == key)
+            .map(|(_, value)| host_cell(key, value))
+            .unwrap_or_default();
+        if cell.starts_with(|c: char| !c.is_alphanumeric() && c != '{') { format!("'{cell}") } else { cell }
+    })
+}

@@ -1,0 +1,143 @@
+//! Tables as people and spreadsheets save them, and the words for waits. `cluster/tests/admin_hosts.rs` has the commands.
+
+use super::sheet::{Sheet, cells};
+use super::*;
+use crate::config::{NetworkConfig, spreadsheet_text};
+
+/// The hosts of a file, its refusals, and its warnings.
+fn read(octets: impl AsRef<[u8]>) -> (Vec<v1::Host>, Vec<String>, Vec<String>) {
+    let (text, is_guessed) = spreadsheet_text(octets.as_ref()).unwrap();
+    let (mut sheet, mut notation) = (Sheet::new(&text, is_guessed).unwrap(), HostNotation::new(&[]));
+    let (mut hosts, mut refused) = (Vec::new(), Vec::new());
+    while let Some((row, error)) = sheet.next_row(&mut notation) {
+        match error {
+            None => hosts.push(row.host),
+            Some(why) => refused.push(format!("{}: {why}", row.line.unwrap())),
+        }
+    }
+    (hosts, refused, sheet.notes().collect())
+}
+
+#[test]
+fn every_form_of_a_table_gives_the_same_host() {
+    let plain = "name,mac,address\nprinter,52:54:00:0a:34:56,2001:db8::9\n";
+    let fixed = vec!["2001:db8::9".parse::<leasehold_proto::words::Prefix>().unwrap().into()];
+    let link_layer = vec![0, 1, 0x52, 0x54, 0, 0xa, 0x34, 0x56];
+    let host = v1::Host { name: "printer".into(), link_layer, fixed, ..Default::default() };
+    let mut forms = vec![
+        format!("\u{feff}{plain}"),
+        format!("sep=!\n{}", plain.replace(',', "!")),
+        format!("MAC\nOffice; first floor,,\n\n{plain},,\n# the end\nname,mac,address\n"),
+        plain.to_uppercase(),
+        plain.replace("name,mac,address", "Device Name,\"MAC\nAddress\",IPv6 address (fixed)"),
+        plain.replace("address", "IP,DUID,IPv6").replace("2001", "192.0.2.1,n/a,2001"),
+    ];
+    forms.extend([";", "\t", " ,\u{a0}"].map(|separator| plain.replace(',', separator)));
+    forms.extend(["\r\n", "\r", ",,\n"].map(|end| plain.replace('\n', end)));
+    let macs = [
+        "52-54-00-0A-34-56",
+        "5254.000a.3456",
+        "525400-0a3456",
+        "52:54:0:a:34:56",
+        "'5254000a3456",
+        "=\"5254000a3456\"",
+    ];
+    forms.extend(macs.map(|mac| plain.replace("52:54:00:0a:34:56", mac)));
+    let encoded = [
+        format!("\u{feff}{plain}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        plain.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        [b"B\xfcro\n", plain.as_bytes()].concat(),
+    ];
+    for form in forms.into_iter().map(String::into_bytes).chain(encoded) {
+        let (hosts, refused, _) = read(&form);
+        assert_eq!((hosts, refused), (vec![host.clone()], vec![]), "{}", String::from_utf8_lossy(&form));
+    }
+}
+
+#[test]
+fn bad_rows_are_named_by_line_and_the_rest_is_read() {
+    let text = "Title\nname,mac,note\na,525400000001,\"two\nlines\"\n\nb,5.254E+11\nc,1122334455\nA,525400000002\nd,\n\
+                e,525400000003,x,y\nf,525400000004\ng,525400000005,\"open\nh,525400000006,\"shut\"\n";
+    for end in ["\n", "\r\n"] {
+        let (hosts, refused, _) = read(text.replace('\n', end));
+        assert_eq!(hosts.iter().map(|host| &host.name).collect::<Vec<_>>(), ["a", "f"]);
+        let reasons =
+            ["6: link_layer", "7: link_layer", "8: line 3", "9: names no", "10: has more", "12: has a quot"];
+        assert!(
+            refused.len() == 6 && refused.iter().zip(reasons).all(|(said, why)| said.starts_with(why)),
+            "{refused:?}"
+        );
+    }
+    for (text, why) in [("", "no header"), ("a,525400000001\n", "no header"), ("mac,MAC\n", "two columns")] {
+        assert!(Sheet::new(text, false).err().unwrap().contains(why));
+    }
+}
+
+#[test]
+fn names_are_derived_and_a_duid_goes_first_and_each_is_said_once() {
+    let (hosts, _, notes) = read(
+        "name,mac,duid,fqdn\nPrinter (2nd floor),525400000001,00030001525400000001\n,x,00030001525400000002\n\
+         ,525400000003,,NAS.example.net.\n客人,525400000004\n",
+    );
+    let names: Vec<_> = hosts.iter().map(|host| &host.name).collect();
+    assert_eq!(
+        names,
+        ["printer-2nd-floor", "host-00030001525400000002", "nas.example.net", "host-7a61c7be0f76ec90"]
+    );
+    assert!(hosts[0].link_layer.is_empty());
+    assert!(notes.len() == 2 && notes[0].ends_with("by the DUID (likewise in 1 more row)"), "{notes:?}");
+}
+
+#[test]
+fn an_export_reads_back_and_has_no_formula() {
+    let file = include_str!("../../config/network/tests/everything.toml").replace("root=/", "a;=1 \\\"'");
+    let wire = NetworkConfig::check_text("n", &file).unwrap().config.to_wire();
+    let mut notation = HostNotation::new(&wire.definitions);
+    for id in ["=1+1", "@a", "-", "+1", " a ", "'a", "a;=1", "\"a\"", "\t", "none", "0x1"] {
+        let host = v1::Host {
+            interface_id: id.into(),
+            remote_id: [&[0, 0, 0, 9], id.as_bytes()].concat(),
+            hostname: "-a".into(),
+            options: wire.options.clone(),
+            ..wire.hosts[1].clone()
+        };
+        let row = cells(&notation, host.clone());
+        assert!(
+            row.iter().all(|cell| !cell.starts_with(['=', '+', '-', '@']) && !cell.contains([';', '\t'])),
+            "{row:?}"
+        );
+        let mut out = csv::Writer::from_writer(Vec::new());
+        out.write_record(columns::COLUMNS.map(|(key, _)| key)).unwrap();
+        out.write_record(row).unwrap();
+        let text = String::from_utf8(out.into_inner().unwrap()).unwrap();
+        let (row, error) = Sheet::new(&text, false).unwrap().next_row(&mut notation).unwrap();
+        assert_eq!((error, row.host), (None, host));
+    }
+}
+
+#[test]
+fn a_wait_is_as_long_as_what_is_not_heard() {
+    let said = |heard, at_most_ms, holder_is_host| {
+        let obstacles =
+            vec![v1::ObstacleInfo { kind: "frontend".into(), who: "fe-a".into(), heard, at_most_ms }];
+        waits::WaitView::of(v1::WaitInfo {
+            host: "h".into(),
+            obstacles,
+            holder_is_host,
+            ..Default::default()
+        })
+        .line()
+    };
+    assert!(said(false, Some(3_600_000), false).contains("in 1h at the latest: it waits for frontend fe-a"));
+    assert!(said(true, Some(3_600_000), false).contains("within moments"));
+    assert!(said(false, None, false).contains("only after"));
+    assert!(said(false, None, true).contains("is served already"));
+}
+
+#[test]
+fn accents_and_lifetimes_are_read_in_each_of_their_forms() {
+    for row in ["Büro,1h", "Bu\u{308}ro,3600", "buro,3600.0"] {
+        let (hosts, ..) = read(format!("name,lease time,mac\n{row},525400000001"));
+        assert_eq!((hosts[0].name.as_str(), hosts[0].valid_lifetime_secs), ("buro", 3600));
+    }
+}

@@ -1,0 +1,166 @@
+//! Reservations that wait to begin or to end: asks the store for them, and says for whom they wait and how long.
+
+use std::time::{Duration, Instant};
+
+use leasehold_proto::time::span_words;
+use leasehold_proto::v1;
+use leasehold_proto::words::Duid;
+use leasehold_store::machine::HOSTS_AT_ONCE;
+use serde::Serialize;
+
+use crate::admin::connect::{AdminError, StoreAccess};
+use crate::admin::view::{prefix_text, some};
+use crate::output;
+
+/// How long a command gives the frontends that are heard to acknowledge its change.
+const PATIENCE: Duration = Duration::from_secs(3);
+/// The pause between two looks.
+const PAUSE: Duration = Duration::from_millis(100);
+/// The most waits that are told after a change.
+const TOLD_MAX: usize = 20;
+
+/// One reservation that waits.
+#[derive(Debug, Serialize)]
+pub(in crate::admin) struct WaitView {
+    reserved: String,
+    /// `None`: the reservation ends.
+    host: Option<String>,
+    /// The client that has the address, and keeps it meanwhile if it is the host.
+    holder_duid: Option<String>,
+    /// That client is the host for certain.
+    served: bool,
+    /// `None`: until an operator acts.
+    at_most_ms: Option<u64>,
+    waits_for: Vec<ObstacleView>,
+}
+
+#[derive(Debug, Serialize)]
+struct ObstacleView {
+    kind: String,
+    who: Option<String>,
+    heard: bool,
+    at_most_ms: Option<u64>,
+}
+
+fn longest<'o>(obstacles: impl IntoIterator<Item = &'o ObstacleView>) -> Option<u64> {
+    obstacles.into_iter().try_fold(0, |longest, obstacle| Some(obstacle.at_most_ms?.max(longest)))
+}
+
+impl WaitView {
+    pub(super) fn of(info: v1::WaitInfo) -> Self {
+        let obstacle = |v1::ObstacleInfo { kind, who, heard, at_most_ms }| ObstacleView {
+            kind,
+            who: some(&who),
+            heard,
+            at_most_ms,
+        };
+        let waits_for: Vec<_> = info.obstacles.into_iter().map(obstacle).collect();
+        Self {
+            reserved: info.prefix.as_ref().map(prefix_text).unwrap_or_default(),
+            host: some(&info.host),
+            holder_duid: Duid::new(&info.holder_duid).ok().map(|duid| duid.to_string()),
+            served: info.holder_is_host,
+            at_most_ms: longest(&waits_for),
+            waits_for,
+        }
+    }
+
+    pub(super) fn line(&self) -> String {
+        let (subject, verb) = match &self.host {
+            Some(host) => (format!("{} for {host}", self.reserved), "takes effect"),
+            None => (self.reserved.clone(), "stops being reserved"),
+        };
+        if self.served {
+            return format!("{subject} is served already: the host had it before, and keeps it");
+        }
+        let when = match longest(self.waits_for.iter().filter(|obstacle| !obstacle.heard)) {
+            Some(0) => "within moments".to_owned(),
+            Some(ms) => format!("in {} at the latest", span_words(ms)),
+            None => "only after `frontend declare-down` or `lease free`".to_owned(),
+        };
+        let mut line = format!("{subject} {verb} {when}");
+        let mut reasons: Vec<String> = self.waits_for.iter().map(ObstacleView::words).collect();
+        reasons.dedup();
+        if !reasons.is_empty() {
+            line += &format!(": it waits for {}", reasons.join("; for "));
+        }
+        if let Some(duid) = &self.holder_duid {
+            line += &format!(". If client {duid} is this host, it is served already");
+        }
+        line
+    }
+}
+
+impl ObstacleView {
+    fn words(&self) -> String {
+        let who = self.who.as_deref().unwrap_or_default();
+        match self.kind.as_str() {
+            "lease" => format!("the lease of client {who} to end"),
+            "frontend" if self.heard => format!("frontend {who} to acknowledge it"),
+            "frontend" => {
+                format!("frontend {who}, which is silent or has crashed, and may have given it out")
+            }
+            "reservation" => format!("the reservation of {who} to end"),
+            "restore" => "promises from before the restore to end".to_owned(),
+            other => format!("{other} {who}"),
+        }
+    }
+}
+
+/// All reservations that wait.
+pub(super) async fn all(access: &StoreAccess, stale: bool) -> Result<Vec<v1::WaitInfo>, AdminError> {
+    let mut request = v1::ListReservationWaitsRequest { stale, ..Default::default() };
+    let mut waits = Vec::new();
+    loop {
+        let piece =
+            access.call(async |mut store| store.list_reservation_waits(request.clone()).await).await?;
+        waits.extend(piece.waits);
+        request.after = piece.next;
+        if request.after.is_none() {
+            return Ok(waits);
+        }
+    }
+}
+
+/// Those of these reservations that still wait once the frontends have had a moment. `None` if the store cannot be asked:
+/// the change was made, so that is no failure.
+pub(in crate::admin) async fn after_change(
+    access: &StoreAccess,
+    mut among: Vec<v1::Prefix>,
+) -> Option<Vec<WaitView>> {
+    among.sort_by(|a, b| (&a.address, a.length_bits).cmp(&(&b.address, b.length_bits)));
+    among.dedup();
+    let began = Instant::now();
+    loop {
+        let mut waits = Vec::new();
+        for piece in among.chunks(HOSTS_AT_ONCE) {
+            let request = v1::ListReservationWaitsRequest { among: piece.to_vec(), ..Default::default() };
+            let answer =
+                access.call(async |mut store| store.list_reservation_waits(request.clone()).await).await;
+            let unknown = |error| {
+                output::tell(format_args!(
+                    "`leasehold admin hosts --waiting` will show when this takes effect; {error}"
+                ))
+            };
+            waits.extend(answer.map_err(unknown).ok()?.waits);
+        }
+        let is_brief =
+            |wait: &v1::WaitInfo| wait.obstacles.is_empty() || wait.obstacles.iter().any(|o| o.heard);
+        if !waits.iter().any(is_brief) || began.elapsed() >= PATIENCE {
+            return Some(waits.into_iter().map(WaitView::of).collect());
+        }
+        among = waits.into_iter().filter_map(|wait| wait.prefix).collect();
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// When a change takes effect.
+pub(in crate::admin) fn summary(waits: &[WaitView]) -> String {
+    let mut lines: Vec<String> = waits.iter().take(TOLD_MAX).map(WaitView::line).collect();
+    match waits.len() - lines.len() {
+        _ if waits.is_empty() => lines.push("In effect now: no reservation has to wait.".to_owned()),
+        0 => {}
+        more => lines.push(format!("and {more} more: `leasehold admin hosts --waiting` shows all")),
+    }
+    lines.join("\n")
+}

@@ -1,0 +1,90 @@
+//! `--only`: the part of a file that concerns the clients of one relationship, on top of what is in force.
+//!
+//! One network is in force for all frontends. So the part is a version like any other, and what all relationships share
+//! stays as it is.
+
+use std::collections::BTreeMap;
+
+use leasehold_proto::options::enterprise_of;
+use leasehold_proto::v1;
+use leasehold_proto::words::did_you_mean;
+
+/// `old` with these of `new`: the relationship, its pools, and the links on which no other has a pool. Global options that
+/// change are written into these links. Neither network has the store's numbers.
+pub(super) fn part(name: &str, old: &v1::Network, new: &v1::Network) -> Result<v1::Network, String> {
+    if old.relationships.iter().chain(&new.relationships).all(|r| r.name != name) {
+        let meant = did_you_mean(name, new.relationships.iter().map(|r| r.name.as_str()));
+        return Err(format!("there is no [[relationship]] `{name}`{meant}"));
+    }
+    let (before, after) = (pools_of_others(old, name), pools_of_others(new, name));
+    if let Some(pool) = before.keys().chain(after.keys()).find(|pool| before.get(*pool) != after.get(*pool)) {
+        return Err(format!(
+            "pool `{pool}` of another relationship comes, goes, moves or gets other addresses: apply that without --only"
+        ));
+    }
+    let is_own = |pool: &String| !before.contains_key(pool);
+    let is_own_link = |link: &String| {
+        let mut pools = old.pools.iter().chain(&new.pools).filter(|pool| pool.link == *link).peekable();
+        pools.peek().is_some() && pools.all(|pool| is_own(&pool.name))
+    };
+    let mut part = old.clone();
+    take(&mut part.relationships, &new.relationships, |r| &r.name, |other| other == name);
+    take(&mut part.pools, &new.pools, |pool| &pool.name, is_own);
+    take(&mut part.links, &new.links, |link| &link.name, is_own_link);
+    take(
+        &mut part.definitions,
+        &new.definitions,
+        |d| &d.name,
+        |name| old.definitions.iter().all(|d| d.name != *name),
+    );
+    for link in part.links.iter_mut().filter(|link| is_own_link(&link.name)) {
+        let (before, mut options) = (by_code(old.options.as_ref()), by_code(new.options.as_ref()));
+        options.retain(|code, instances| before.get(code) != Some(instances));
+        options.extend(by_code(link.options.as_ref()));
+        if !options.is_empty() {
+            link.options.get_or_insert_default().options = options.into_values().flatten().collect();
+        }
+    }
+    Ok(part)
+}
+
+/// By name: the relationship of each pool that is not of this one, and what the pool leases.
+fn pools_of_others<'n>(
+    network: &'n v1::Network,
+    name: &str,
+) -> BTreeMap<&'n String, impl PartialEq + use<'n>> {
+    let owners: BTreeMap<_, _> = network
+        .relationships
+        .iter()
+        .flat_map(|r| r.pools.iter().map(|pool| (pool, r.name.as_str())))
+        .collect();
+    let others = network.pools.iter().filter(|pool| owners.get(&pool.name) != Some(&name));
+    others
+        .map(|p| (&p.name, (owners.get(&p.name).copied(), &p.link, &p.first, &p.last, p.length_bits)))
+        .collect()
+}
+
+/// Puts the chosen items of `new` into the places of the chosen ones of `items`.
+fn take<T: Clone>(
+    items: &mut Vec<T>,
+    new: &[T],
+    name: fn(&T) -> &String,
+    is_chosen: impl Fn(&String) -> bool,
+) {
+    let mut chosen = new.iter().filter(|item| is_chosen(name(item))).cloned();
+    *items = items
+        .drain(..)
+        .filter_map(|item| if is_chosen(name(&item)) { chosen.next() } else { Some(item) })
+        .collect();
+    items.extend(chosen);
+}
+
+/// The instances that a more specific place replaces together.
+fn by_code(options: Option<&v1::DhcpOptions>) -> BTreeMap<(u32, Option<u32>), Vec<v1::DhcpOption>> {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for option in options.iter().flat_map(|all| &all.options) {
+        let enterprise = u16::try_from(option.code).ok().and_then(|code| enterprise_of(code, &option.data));
+        groups.entry((option.code, enterprise)).or_default().push(option.clone());
+    }
+    groups
+}

@@ -1,0 +1,74 @@
+//! Reads the hosts of a network file.
+
+use leasehold_proto::network::keys::Notation;
+use leasehold_proto::v1;
+use leasehold_proto::words::Prefix;
+
+use super::clients::TESTS;
+use super::keys::{narrow, value};
+use super::place::Places;
+use super::values::{parse_ipv6, parse_prefix};
+use super::{NetworkReader, advice, names};
+use crate::config::document::Table;
+
+/// The keys by which a host is known. They are written as the tests of classes are.
+pub(crate) const KNOWN_BY: [&str; 5] = ["duid", "link_layer", "interface_id", "remote_id", "subscriber_id"];
+
+/// The field for one of [`KNOWN_BY`].
+pub(super) fn known_by<'h>(host: &'h mut v1::Host, key: &str) -> Option<&'h mut Vec<u8>> {
+    let v1::Host { duid, link_layer, interface_id, remote_id, subscriber_id, .. } = host;
+    [duid, link_layer, interface_id, remote_id, subscriber_id]
+        .into_iter()
+        .nth(KNOWN_BY.iter().position(|k| *k == key)?)
+}
+
+/// Reads one of a host's `addresses`.
+pub(super) fn parse_fixed_address(text: &str) -> Result<v1::Prefix, String> {
+    let bare = text.strip_suffix("/128").unwrap_or(text);
+    if bare.contains('/') {
+        return Err(format!(
+            "`{text}` has a length: write an address without one, and a delegated prefix under `prefixes`"
+        ));
+    }
+    Ok(Prefix::address(parse_ipv6(bare)?).into())
+}
+
+/// Reads one of a host's `prefixes`.
+pub(super) fn parse_fixed_prefix(text: &str) -> Result<v1::Prefix, String> {
+    match parse_prefix(text)? {
+        prefix if prefix.is_address() => {
+            Err(format!("`{text}` is a single address: write it under `addresses`"))
+        }
+        prefix => Ok(prefix.into()),
+    }
+}
+
+impl NetworkReader {
+    pub(super) fn read_host(&mut self, mut table: Table<'_>) {
+        let mut places = Places::of(&table);
+        let mut host =
+            v1::Host { name: self.name(&mut table, "name", "name the host"), ..Default::default() };
+        host.link = table.string("link").map(|link| link.value).unwrap_or_default();
+        for test in TESTS {
+            if let Some(octets) = known_by(&mut host, test.key)
+                && let Some(found) = table.parsed(test.key, test.parse)
+            {
+                if test.field == v1::ClientField::Duid {
+                    advice::duid(&table, found.at, &found.value);
+                }
+                *octets = found.value;
+            }
+        }
+        let addresses = table.one_or_list("addresses", parse_fixed_address);
+        let prefixes = table.one_or_list("prefixes", parse_fixed_prefix);
+        host.fixed = addresses.into_iter().chain(prefixes).map(|fixed| fixed.value).collect();
+        host.hostname = table.string("hostname").map(|name| name.value).unwrap_or_default();
+        [host.preferred_lifetime_secs, host.valid_lifetime_secs] = ["preferred_lifetime", "valid_lifetime"]
+            .map(|key| value(&mut table, key, Notation::Lifetime).map_or(0, narrow));
+        host.classes = names(&mut table, "classes");
+        host.options = self.read_options(table.table("options"), &mut places);
+        table.done();
+        self.hosts.push(places);
+        self.wire.hosts.push(host);
+    }
+}

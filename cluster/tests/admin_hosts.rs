@@ -1,0 +1,72 @@
+//! `leasehold admin hosts` against a real store and frontend.
+
+use std::fs;
+use std::process::{Command, Stdio};
+
+use leasehold::local::{LocalCluster, Options};
+use serde_json::{Value, json};
+
+const BINARY: &str = env!("CARGO_BIN_EXE_leasehold");
+
+const NETWORK: &str = "link = [{ name = 'lan', prefixes = ['2001:db8::/64'] }]
+pool = [{ name = 'p', link = 'lan', addresses = '2001:db8::1000/116' }]
+relationship = [{ name = 'r', primary = 'fe-a', pools = ['p'] }]
+host = [{ name = 'nas', interface_id = 'p1', addresses = '2001:db8::8' }]
+";
+
+#[test]
+fn hosts_are_added_imported_exported_and_removed() {
+    let folder = tempfile::tempdir().unwrap();
+    let options = Options {
+        folder: folder.path().to_owned(),
+        binary: BINARY.into(),
+        stores: 1,
+        frontends: vec!["fe-a".into()],
+    };
+    let mut cluster = LocalCluster::lay_out(options).unwrap();
+    cluster.start_all().unwrap();
+    cluster.leader().unwrap();
+    let profile = cluster.layout().profile_file();
+    let run = |line: &str, code| {
+        let mut command = Command::new(BINARY);
+        command.args(["admin", "-c"]).arg(&profile).args(line.split(' '));
+        let output = command.current_dir(folder.path()).stdin(Stdio::null()).output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
+        (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap())
+    };
+    let data = |line: &str, code| {
+        serde_json::from_str::<Value>(&run(&format!("{line} --output json"), code).0).unwrap()
+    };
+    let write = |name, text: &str| fs::write(folder.path().join(name), text).unwrap();
+    write("n.toml", NETWORK);
+    assert!(run("network apply n.toml", 0).0.contains("In effect now"));
+    cluster.wait_serving(&["fe-a"]).unwrap();
+
+    let add = "hosts add printer --mac 5254.0012.3456 --options sol_max_rt=3600 --address 2001:db8::";
+    assert!(run(&format!("{add}8"), 5).1.contains("host `nas` of the network file"));
+    assert!(run(&format!("{add}9"), 0).0.starts_with("Hosts: 1 added.\nIn effect now"));
+    run(&format!("{add}a"), 5);
+    assert_eq!(data(&format!("{add}a --replace"), 0)["changed"], 1);
+    assert_eq!(data("hosts --address 2001:db8::a", 0)["hosts"][0]["options"], json!({ "sol_max_rt": 3600 }));
+    assert_eq!(data("hosts list --name nas", 0)["hosts"][0]["source"], "file");
+
+    // In the second file, each host wants the address of the next one.
+    for (shift, outcome) in [(0, "added"), (1, "changed"), (1, "unchanged")] {
+        let rows: Vec<String> =
+            (0..2100).map(|n| format!("h{n};{n:012x};2001:db8::1:{:x}", n + shift)).collect();
+        write("h.csv", &format!("Name;MAC;IPv6\nfar;525400000001;2001:db9::1\n{}", rows.join("\n")));
+        let said = data("hosts import h.csv", 3);
+        assert_eq!((&said[outcome], &said["refused"][0]["line"]), (&json!(2100), &json!(2)), "{outcome}");
+    }
+    write("all.csv", &run("hosts export", 0).0);
+    assert_eq!(data("hosts import all.csv", 0)["unchanged"], 2101);
+    for (filter, count) in [("list", 2102), ("--limit 7", 7), ("--address 2001:db8::/120", 2)] {
+        assert_eq!(data(&format!("hosts {filter}"), 0)["hosts"].as_array().unwrap().len(), count);
+    }
+
+    cluster.kill("fe-a").unwrap();
+    let (said, refused) = run("hosts remove printer nas", 5);
+    assert!(said.contains("2001:db8::a stops being reserved") && said.contains("fe-a"), "{said}");
+    assert!(refused.contains("stands in the network file"), "{refused}");
+    assert_eq!(data("hosts --waiting --address 2001:db8::a", 0)["waits"][0]["waits_for"][0]["who"], "fe-a");
+}

@@ -1,0 +1,85 @@
+//! Hosts: what is refused, what waits, and fixed leases among the others.
+
+use crate::cluster::{Cluster, network};
+use crate::frontend::Frontend;
+use leasehold_proto::lease::LeaseUpdate;
+use leasehold_proto::v1;
+use leasehold_proto::words::{PoolId, Prefix};
+use tonic::Code;
+
+fn host(name: &str, duid: &[u8], fixed: Prefix) -> v1::Host {
+    v1::Host { name: name.into(), duid: duid.into(), fixed: vec![fixed.into()], ..Default::default() }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn hosts_are_refused_beside_an_older_frontend_and_in_too_large_a_request() {
+    let cluster = Cluster::start(None).await;
+    cluster.apply_network(network()).await;
+    let mut old = Frontend::new("fe-a");
+    old.knows_hosts = false;
+    old.ready(&cluster).await;
+    let mut admin = cluster.admin_at(&cluster.leader().await);
+    let one = host("h", &[0, 3, 1], old.address(1));
+    let large = v1::Host { hostname: "n".repeat(1 << 20), ..one.clone() };
+    for hosts in [vec![one.clone(); 1001], vec![large]] {
+        let refused = admin.put_hosts(v1::PutHostsRequest { hosts, replace: false }).await.unwrap_err();
+        assert_eq!(refused.code(), Code::InvalidArgument);
+    }
+    let put = v1::PutHostsRequest { hosts: vec![one.clone()], replace: false };
+    let apply = v1::ApplyNetworkRequest {
+        network: Some(v1::Network { hosts: vec![one], ..network() }),
+        ..Default::default()
+    };
+    for refused in [admin.put_hosts(put).await.unwrap_err(), admin.apply_network(apply).await.unwrap_err()] {
+        assert!(refused.message().contains("upgrade fe-a first"), "{refused}");
+    }
+    assert_eq!(cluster.apply_network(network()).await, 2);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_fixed_lease_is_listed_found_counted_and_freed_in_place_of_the_record_of_its_pool() {
+    let cluster = Cluster::start(None).await;
+    cluster.apply_network(network()).await;
+    let mut a = Frontend::new("fe-a");
+    a.ready(&cluster).await;
+    let (own, other) = (a.promise(1), a.promise(2));
+    a.send(|batch| batch.updates = vec![own.clone(), other.clone()]).await;
+    a.until(&cluster, "the leases", Frontend::is_acknowledged).await;
+    let mut admin = cluster.admin_at(&cluster.leader().await);
+    let hosts =
+        vec![host("holder", own.binding.duid.as_bytes(), own.prefix), host("new", &[0, 3, 1], other.prefix)];
+    let among =
+        admin.put_hosts(v1::PutHostsRequest { hosts, replace: false }).await.unwrap().into_inner().waiting;
+    assert_eq!(among.len(), 2);
+    let request = v1::ListReservationWaitsRequest { among, ..Default::default() };
+    let waits = admin.list_reservation_waits(request).await.unwrap().into_inner().waits;
+    assert!(waits[0].holder_is_host && waits[1].holder_duid.is_empty(), "{waits:?}");
+    assert!(
+        waits[1]
+            .obstacles
+            .iter()
+            .any(|o| o.who == other.binding.duid.to_string() && o.at_most_ms > Some(3_000_000))
+    );
+
+    a.until(&cluster, "the reservations", |f| f.reserved.len() == 2).await;
+    let fixed = LeaseUpdate { pool: PoolId(0), base_version: a.reserved[&own.prefix].since, ..own.clone() };
+    a.send(|batch| batch.fixed.push(fixed)).await;
+    a.until(&cluster, "the fixed lease", Frontend::is_acknowledged).await;
+    let listed = async |request| {
+        cluster.leases(request).await.into_iter().map(|l| l.host + &l.pool_name).collect::<Vec<_>>()
+    };
+    assert_eq!(listed(v1::ListLeasesRequest::default()).await, ["holder", "pool"]);
+    assert_eq!(listed(v1::ListLeasesRequest { pool: "pool".into(), ..Default::default() }).await, ["pool"]);
+    let status = admin.status(v1::StatusRequest::default()).await.unwrap().into_inner();
+    assert_eq!((status.fixed_leases, status.reservations, status.reservations_waiting), (1, 2, 2));
+    let address = own.prefix.bits().to_be_bytes().to_vec();
+    let found =
+        admin.find_lease(v1::FindLeaseRequest { address: address.clone(), stale: false }).await.unwrap();
+    assert!(found.into_inner().fixed);
+    let freed = admin.free_lease(v1::FreeLeaseRequest { address }).await.unwrap().into_inner();
+    assert_eq!((freed.host.as_str(), freed.lease.unwrap().state()), ("holder", v1::LeaseState::Released));
+    let active = v1::ListLeasesRequest { state: v1::LeaseState::Active.into(), ..Default::default() };
+    assert_eq!(listed(active).await, ["pool"]);
+    cluster.stop().await;
+}
