@@ -166,6 +166,14 @@ fn a_released_cluster_is_upgraded_node_by_node_and_its_clients_notice_nothing() 
         // The released frontends can still tell their leases, and get ranges.
         pause(run, run.snapshot().elapsed_ms + 3000);
         compare_output(cluster, &old);
+        // These would lease a reserved address to anybody.
+        let add =
+            ["hosts", "add", "printer", "--link-layer", "52:54:00:12:34:56", "--address", "2001:db8:1::9"];
+        let refused = admin(&binary(), &cluster.layout().profile_file(), &add);
+        assert!(
+            !refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains("fe-a"),
+            "{refused:?}"
+        );
         let before = frontend_status(cluster, &old, "fe-a");
         for name in FRONTENDS {
             stop(cluster, name);

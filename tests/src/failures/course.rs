@@ -116,7 +116,7 @@ fn verdict(
     };
     let (renew, new) = (longest(Wanted::Renewal), longest(Wanted::New));
     let (given_twice, taken_back, examples) =
-        site.look(|judge| (judge.given_twice(), judge.taken_back(), judge.examples().to_vec()));
+        site.look(|judge| (judge.given_twice(), judge.taken_back().len(), judge.examples().to_vec()));
     let (replies, repeats) = site.look(|judge| (judge.replies(), judge.repeats_from(began)));
     let mut notes = vec![format!("{replies} Replies read, {repeats} messages sent again")];
     if !note.is_empty() {

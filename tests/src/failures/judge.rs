@@ -85,7 +85,7 @@ pub struct Judge {
     /// When each repeated message passed.
     repeats: Vec<Duration>,
     given_twice: u64,
-    taken_back: u64,
+    taken_back: Vec<Prefix>,
     unreadable: u64,
     examples: Vec<String>,
 }
@@ -187,7 +187,7 @@ impl Judge {
         let holds = held.contains(&lease);
         if valid == Lifetime::ZERO {
             if holds {
-                self.taken_back += 1;
+                self.taken_back.push(lease);
                 self.example(|| format!("{} was told to stop using {lease}", hex(duid)));
             }
             self.holdings.end(number, lease);
@@ -245,10 +245,10 @@ impl Judge {
         self.given_twice
     }
 
-    /// How many leases a client held and was told to stop using.
+    /// The leases that a client held and was told to stop using.
     #[must_use]
-    pub fn taken_back(&self) -> u64 {
-        self.taken_back
+    pub fn taken_back(&self) -> &[Prefix] {
+        &self.taken_back
     }
 
     /// How many messages to or from the server port could not be read.
@@ -311,7 +311,7 @@ fn local(at: Duration) -> LocalTime {
     LocalTime::from_nanos(u64::try_from(at.as_nanos()).unwrap_or(u64::MAX))
 }
 
-fn hex(octets: &[u8]) -> String {
+pub(super) fn hex(octets: &[u8]) -> String {
     octets.iter().map(|octet| format!("{octet:02x}")).collect()
 }
 

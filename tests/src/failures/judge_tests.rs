@@ -51,7 +51,7 @@ fn fo_912_a_second_holder_is_found_and_a_released_lease_has_none() {
     ask(&mut judge, 132, msg::RELEASE, b"three", &[("2001:db8::1", 0)]);
     ask(&mut judge, 133, msg::REQUEST, b"one", &[]);
     answer(&mut judge, 133, msg::REPLY, b"one", &[("2001:db8::1", 100)]);
-    assert_eq!((judge.given_twice(), judge.taken_back(), judge.unreadable()), (2, 0, 0));
+    assert_eq!((judge.given_twice(), judge.taken_back().len(), judge.unreadable()), (2, 0, 0));
     assert_eq!(judge.held(Duration::from_secs(200)).into_values().collect::<Vec<_>>(), [hex(b"one")]);
     assert!(judge.held(Duration::from_secs(233)).is_empty());
 }
@@ -63,7 +63,7 @@ fn a_lease_taken_from_its_holder_is_counted_once() {
     answer(&mut judge, 2, msg::REPLY, b"one", &[("2001:db8::1", 0)]);
     answer(&mut judge, 3, msg::REPLY, b"one", &[("2001:db8::1", 0)]);
     answer(&mut judge, 4, msg::REPLY, b"two", &[("2001:db8::1", 100)]);
-    assert_eq!((judge.given_twice(), judge.taken_back()), (0, 1));
+    assert_eq!((judge.given_twice(), judge.taken_back().len()), (0, 1));
 }
 
 #[test]

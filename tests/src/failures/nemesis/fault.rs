@@ -6,7 +6,8 @@ use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use rand::Rng;
 
-use super::network::Edit;
+use super::network::{Edit, HOSTS, reservable};
+use super::visitors::{VISITORS, duid};
 use super::{FRONTENDS, HEALING, Life, STORES, wall_clock};
 use crate::interop::{Deployment, name_of};
 use crate::netns::{Node, wait_until};
@@ -40,6 +41,9 @@ pub(super) enum Fault {
     Drained(Node),
     /// An operator edits the network. This is not undone.
     Edited(Edit),
+    /// An operator gives the addresses of the store's hosts to other visitors, from this one on. Half of them are removed
+    /// when the round is over.
+    Reserved(u32),
 }
 
 fn one_of<T: Copy>(rng: &mut impl Rng, choices: &[T]) -> T {
@@ -62,7 +66,7 @@ impl Fault {
     fn draw(rng: &mut impl Rng) -> Self {
         let (frontend, store) = (one_of(rng, &FRONTENDS), one_of(rng, &STORES));
         let any = one_of(rng, &[frontend, store]);
-        match rng.random_range(0..14) {
+        match rng.random_range(0..16) {
             0 => Self::Killed(any),
             1 => Self::Paused(any),
             2 => Self::Stopped(any),
@@ -79,6 +83,7 @@ impl Fault {
             10 => Self::Stepped(any, one_of(rng, &[-3600, -3, 3, 86_400])),
             11 => Self::LeaderMoved,
             12 => Self::Drained(frontend),
+            13 | 14 => Self::Reserved(rng.random_range(0..VISITORS)),
             _ => Self::Edited(one_of(rng, &Edit::ALL)),
         }
     }
@@ -95,7 +100,7 @@ impl Fault {
     /// The nodes that it strikes.
     pub(super) fn nodes(self) -> BTreeSet<Node> {
         match self {
-            Self::Edited(_) => BTreeSet::new(),
+            Self::Edited(_) | Self::Reserved(_) => BTreeSet::new(),
             Self::LeaderMoved => BTreeSet::from(STORES),
             Self::Parted(one, other) => BTreeSet::from([one, other]),
             Self::Killed(node)
@@ -129,12 +134,13 @@ impl Fault {
             Self::LeaderMoved => "leader moved",
             Self::Drained(_) => "drained",
             Self::Edited(_) => "network edited",
+            Self::Reserved(_) => "hosts changed",
         }
     }
 
     /// Whether it is an operator's command, which needs a majority of the store.
     pub(super) fn is_command(self) -> bool {
-        matches!(self, Self::Drained(_) | Self::Edited(_))
+        matches!(self, Self::Drained(_) | Self::Edited(_) | Self::Reserved(_))
     }
 
     pub(super) fn begin(self, life: &mut Life<'_>) -> Result<()> {
@@ -169,6 +175,23 @@ impl Fault {
                 let _refused = cluster.admin(&["frontend", "drain", &name_of(node)?]);
                 Ok(())
             }
+            Self::Reserved(first) => {
+                // The hosts of the file are visitors with even numbers.
+                let row = |n: u16| {
+                    format!(
+                        "store-{n},{},{}\n",
+                        duid(((first + u32::from(18 * n)) % VISITORS) | 1),
+                        reservable(HOSTS + n)
+                    )
+                };
+                let file = lab.folder().join("hosts.csv");
+                std::fs::write(
+                    &file,
+                    "name,duid,addresses\n".to_owned() + &(0..HOSTS).map(row).collect::<String>(),
+                )?;
+                let _refused = cluster.admin(&["hosts", "import", &file.to_string_lossy()]);
+                Ok(())
+            }
             // If the store refuses it now, it gets it when the round is over.
             Self::Edited(edit) => {
                 life.network.edit(edit);
@@ -198,6 +221,11 @@ impl Fault {
             }
             Self::Stepped(node, _) => wall_clock::set(lab, node, 0),
             Self::LeaderMoved => Ok(()),
+            Self::Reserved(_) => {
+                let _refused =
+                    cluster.admin(&["hosts", "remove", "store-0", "store-1", "store-2", "store-3"]);
+                Ok(())
+            }
             Self::Drained(node) => wait_until("a frontend to be taken back", HEALING, || {
                 Ok(cluster.admin(&["frontend", "undrain", &name_of(node)?]).ok().map(drop))
             }),

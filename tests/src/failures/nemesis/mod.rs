@@ -49,18 +49,20 @@ pub struct Tally {
     new_leases: usize,
     /// Leases that another client had before.
     reused: usize,
+    /// Leases of addresses that are in no pool.
+    fixed: usize,
     second_leases: usize,
     longest_wait: Duration,
 }
 
 impl fmt::Display for Tally {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { rounds, time, new_leases, reused, second_leases, longest_wait, .. } = self;
+        let Self { rounds, time, new_leases, reused, fixed, second_leases, longest_wait, .. } = self;
         let faults: Vec<String> = self.faults.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
         write!(
             out,
             "{rounds} rounds in {time:.0?}; {}; {new_leases} new leases, {reused} of them another client's before, \
-             {second_leases} a client's second; longest wait {longest_wait:.1?}",
+             {fixed} fixed outside pools, {second_leases} a client's second; longest wait {longest_wait:.1?}",
             faults.join(", ")
         )
     }
@@ -145,6 +147,8 @@ impl<'lab> Life<'lab> {
         let judged = self.site.look(|judge| -> Result<()> {
             tally.new_leases += judge.new_promises_from(began).count();
             tally.reused += judge.new_promises_from(began).filter(|new| new.is_reused).count();
+            tally.fixed +=
+                judge.new_promises_from(began).filter(|new| network::is_outside_pools(new.lease)).count();
             round.check_leases(judge, end, [&before, &after])?;
             let (second, longest) = (round.second_leases(judge)?, round.longest_wait(judge, end)?);
             println!("    {second} second leases, longest wait {longest:.1?}");

@@ -1,7 +1,28 @@
 //! The network under the nemesis, and the edits that an operator makes. No edit takes an address out of its pools, so
-//! none may cost a client its lease.
+//! none may cost a client its lease, except one that is reserved for another.
 
+use std::net::Ipv6Addr;
+
+use leasehold_proto::words::Prefix;
 use rand::Rng;
+
+use super::visitors::duid;
+
+/// The network file has this many hosts, and the store up to as many.
+pub(super) const HOSTS: u16 = 8;
+
+/// The address of one of these hosts. Every second one lies in the visitors' pool.
+pub(super) fn reservable(host: u16) -> Prefix {
+    Prefix::address(Ipv6Addr::new(0x2001, 0xdb8, 2, 0, 1, 0, host % 2, 3 * host).to_bits())
+}
+
+pub(super) fn is_outside_pools(lease: Prefix) -> bool {
+    (0..HOSTS).any(|n| reservable(2 * n + 1) == lease)
+}
+
+pub(super) fn is_reservable(lease: Prefix) -> bool {
+    (0..2 * HOSTS).any(|host| reservable(host) == lease)
+}
 
 /// What is drawn for a cluster, and what edits have changed since.
 #[derive(Clone, Copy, Debug)]
@@ -11,6 +32,8 @@ pub(super) struct Network {
     address_bits: u8,
     prefix_bits: u8,
     name: u32,
+    /// With each edit, the addresses of the file's hosts go round by one.
+    edits: u16,
     range_size: u32,
     autonomy_secs: u32,
     flight_secs: u32,
@@ -40,6 +63,7 @@ impl Network {
             address_bits: if rng.random() { 96 } else { 113 },
             prefix_bits: 44,
             name: 0,
+            edits: 0,
             range_size: 2,
             autonomy_secs: 60,
             flight_secs: 5,
@@ -47,6 +71,7 @@ impl Network {
     }
 
     pub(super) fn edit(&mut self, edit: Edit) {
+        self.edits += 1;
         match edit {
             Edit::Doubled => {
                 self.address_bits -= 1;
@@ -68,6 +93,11 @@ impl Network {
         let buckets = if self.is_balanced { "load-balancing" } else { "hot-standby" };
         let first = 0xffff_u16 << (48 - prefix_bits);
         let times = format!("autonomy = \"{autonomy_secs}s\"\nmclt = \"{}s\"", 2 * autonomy_secs);
+        let host = |n: u16| {
+            let (duid, address) = (duid(u32::from(18 * n)), reservable((n + self.edits) % HOSTS));
+            format!("[[host]]\nname = \"file-{n}\"\nduid = \"{duid}\"\naddresses = [\"{address}\"]\n")
+        };
+        let hosts: String = (0..HOSTS).map(host).collect();
         format!(
             r#"
 timing = {{ flight = "{flight_secs}s" }}
@@ -106,7 +136,8 @@ mclt = "5s"
 autonomy = "{autonomy_secs}s"
 decline_quarantine = "3s"
 affinity = "0s"
-"#,
+
+{hosts}"#,
             8 * range_size
         )
     }

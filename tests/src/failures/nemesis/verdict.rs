@@ -7,6 +7,7 @@ use anyhow::{Result, ensure};
 use leasehold_proto::words::Prefix;
 
 use super::fault::Fault;
+use super::network::is_reservable;
 use super::{FRONTENDS, STORES, WORK};
 use crate::failures::judge::{Judge, Wait, Wanted};
 use crate::failures::site::is_generated;
@@ -19,7 +20,7 @@ const NEW_MAX: Duration = Duration::from_secs(10);
 const RENEWAL_MAX: Duration = Duration::from_secs(13);
 /// When a frontend is silenced, its partner answers what was left to it in the last two seconds (docs/known-gaps.md).
 /// So the clients of this time may have two leases.
-const UNNOTICED_SECS: u32 = 2;
+const UNNOTICED_SECS: u64 = 2;
 
 /// What happened in a round, and when.
 pub(super) struct Round<'a> {
@@ -38,7 +39,8 @@ impl Round<'_> {
         [before, after]: [&BTreeMap<Prefix, String>; 2],
     ) -> Result<()> {
         ensure!(judge.given_twice() == 0, "given twice: {:#?}", judge.examples());
-        ensure!(judge.taken_back() == 0, "taken from their holders: {:#?}", judge.examples());
+        let taken: Vec<_> = judge.taken_back().iter().filter(|lease| !is_reservable(**lease)).collect();
+        ensure!(taken.is_empty(), "taken from their holders: {taken:?}");
         ensure!(judge.unreadable() == 0, "{} messages cannot be read", judge.unreadable());
         let mut held = judge.held(now);
         for promise in judge.new_promises_from(self.began) {
@@ -64,7 +66,11 @@ impl Round<'_> {
         // A frontend that is killed may have told the store nothing of its last Reply.
         let killed =
             self.faults.iter().filter(|fault| matches!(fault, Fault::Killed(Node::Frontend(_)))).count();
-        let explained = silencings * usize::try_from(UNNOTICED_SECS * WORK.newcomers_per_second)? + killed;
+        // If neither frontend served, all clients that waited come back within these seconds.
+        let waited =
+            if self.spares_a_frontend() { 0 } else { self.over.saturating_sub(self.began).as_secs() };
+        let clients = UNNOTICED_SECS.max(waited + 1) * u64::from(WORK.newcomers_per_second);
+        let explained = silencings * usize::try_from(clients)? + killed;
         ensure!(
             second.len() <= explained,
             "{} second leases, {explained} are explained: {second:#?}",
@@ -90,17 +96,20 @@ impl Round<'_> {
     }
 
     fn explains(&self, wait: &Wait) -> Duration {
-        let is_spared = |node: &Node| self.faults.iter().all(|fault| !fault.nodes().contains(node));
         let (usual, can_serve) = match wait.wanted {
             Wanted::Renewal => (RENEWAL_MAX, true),
             // After a crash the reserve is small, so new clients may need the store.
             Wanted::New | Wanted::Offered => (NEW_MAX, self.store_faults() < 2),
         };
-        if can_serve && FRONTENDS.iter().any(is_spared) {
+        if can_serve && self.spares_a_frontend() {
             return usual;
         }
         // A client doubles its pauses, so its first message after an outage may come as late again.
         usual + self.over.saturating_sub(wait.since).mul_f64(2.2)
+    }
+
+    fn spares_a_frontend(&self) -> bool {
+        FRONTENDS.iter().any(|node| self.faults.iter().all(|fault| !fault.nodes().contains(node)))
     }
 
     /// With two of them, the store may be without a majority.

@@ -24,10 +24,15 @@ use crate::netns::{Lab, Node, Side};
 /// The number in their DUIDs that tells them from the other generated clients.
 const RUN: u32 = 3;
 /// They come in turn, so each comes back after half a minute.
-const VISITORS: u32 = 150;
+pub(super) const VISITORS: u32 = 150;
 const ONE_EVERY: Duration = Duration::from_millis(200);
 const BEHAVIOUR: Behaviour =
     Behaviour { addresses: true, prefixes: false, rapid_commit: false, renew_after: None };
+
+/// The DUID of a visitor, as files and commands take it.
+pub(super) fn duid(visitor: u32) -> String {
+    crate::failures::judge::hex(ClientDuid::new(RUN, visitor).as_bytes())
+}
 
 /// The thread that plays them. It ends when this is dropped.
 pub(super) struct Visitors {

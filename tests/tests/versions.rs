@@ -1,0 +1,46 @@
+//! Networks are applied, refused and rolled back while clients keep a cluster busy.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use leasehold::load::Run;
+use leasehold_tests::cluster::{NETWORK, binary, expect_clean, newcomers, pause, serving};
+use leasehold_tests::released::admin;
+
+#[test]
+fn fo_113_apply_rollback_and_a_failing_apply_leave_no_client_unanswered() -> Result<()> {
+    let (mut cluster, folder) = serving();
+    let profile = cluster.layout().profile_file();
+    let file = folder.path().join("next.toml").display().to_string();
+    let printer =
+        "[[host]]\nname = \"printer\"\nlink_layer = \"52:54:00:12:34:56\"\naddresses = [\"2001:db8:1::9\"]\n";
+    std::fs::write(&file, NETWORK.replace("\"1h\"", "\"2h\"") + printer)?;
+    let run = Run::start(newcomers(&cluster, 2000, Duration::from_secs(8)))?;
+    let steps: [(&[&str], bool, u64); 3] = [
+        (&["network", "apply", &file], true, 2),
+        (&["network", "rollback", "1"], true, 3),
+        (&["network", "apply", &file, "--expected-version", "1"], false, 3),
+    ];
+    for (step, (words, is_taken, version)) in (1..).zip(steps) {
+        pause(&run, step * 2000);
+        let began = Instant::now();
+        let output = admin(&binary(), &profile, words);
+        ensure!(output.status.success() == is_taken, "{words:?}: {output:?}");
+        for name in ["fe-a", "fe-b"] {
+            cluster.wait_until("the version at a frontend", Duration::from_secs(20), |cluster| {
+                let sessions = cluster.frontends().map_err(|error| error.to_string())?;
+                Ok(sessions.iter().any(|s| s.name == name && s.network_version == version).then_some(()))
+            })?;
+            println!(
+                "{} s, {}: {name} reports version {version} after {:.0?}",
+                2 * step,
+                words[1],
+                began.elapsed()
+            );
+        }
+    }
+    let outcome = run.join()?;
+    println!("messages sent again: {:?}", outcome.report.retransmissions);
+    expect_clean("changes of the network", &outcome);
+    Ok(())
+}
