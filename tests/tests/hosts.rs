@@ -50,7 +50,7 @@ fn r10_the_printer_has_its_address_whatever_fails_and_nobody_else_has() -> Resul
         let mut cluster = Deployment::start_with(lab, Setup { network: network("1h"), ..Setup::default() })?;
         let (node, address) = (lab.add_client(Place::Direct)?, "2001:db8:1::102");
         cluster.admin(&["hosts", "add", "printer", "--duid", &duid(PRINTER, 0)?, "--address", address])?;
-        let fixed: Prefix = address.parse()?;
+        let fixed: Prefix = address.parse().map_err(anyhow::Error::msg)?;
         wait_until("the reservation", PATIENCE, || {
             Ok((leases_of(lab, node, PRINTER, 1)? == [fixed]).then_some(()))
         })?;
@@ -108,7 +108,7 @@ fn r10_a_reservation_waits_until_a_frontend_that_is_cut_off_is_dead_for_certain(
             address,
         ])?;
         ensure!(said.to_string().contains("fe-a"), "the command does not say for whom it waits: {said}");
-        let fixed: Prefix = address.parse()?;
+        let fixed: Prefix = address.parse().map_err(anyhow::Error::msg)?;
         wait_until("the reservation", PATIENCE, || {
             Ok((leases_of(lab, node, PRINTER, 1)? == [fixed]).then_some(()))
         })?;
