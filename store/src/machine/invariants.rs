@@ -21,6 +21,7 @@ pub fn check(machine: &Machine) -> Result<(), String> {
     ranges_have_owners_that_exist(machine)?;
     machine.leases.check(&machine.pools)?;
     machine.ranges.check()?;
+    machine.check_hosts()?;
     slices_are_accounted_for(machine)?;
     owned_slices_do_not_overlap(machine)
 }

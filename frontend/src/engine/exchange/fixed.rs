@@ -2,7 +2,7 @@
 //! reservations wait.
 
 use super::context::{Context, Prefixes, all_named, names};
-use super::giving::{extended, leave_alone};
+use super::giving::{extended, known_leases, leave_alone};
 use super::plan::IaAnswer;
 use crate::codec::{Discard, Ia, MessageKind};
 use crate::engine::leases::{Leases, NoFixed};
@@ -10,6 +10,10 @@ use leasehold_proto::host::Host;
 use leasehold_proto::lease::UpdateKind;
 use leasehold_proto::words::Prefix;
 use smallvec::SmallVec;
+use std::time::Duration;
+
+/// How long copies of a client's message may be under way.
+const UNDER_WAY: Duration = Duration::from_secs(10);
 
 /// Whether an answer promises its leases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,7 +30,19 @@ pub(super) fn answer(
     ia: &Ia<'_>,
     giving: Giving,
 ) -> Option<IaAnswer> {
+    if cx.message.kind == MessageKind::Rebind && !cx.sole_server && has_another_server(cx, leases) {
+        return Some(leave_alone(IaAnswer::to(ia), Discard::AnothersLease));
+    }
     answer_host(cx, leases, cx.host?, ia, giving)
+}
+
+/// Whether the client's leases of pools are all with other frontends. A reserved lease does not show who gave it. If it
+/// brought the client over to this server, nobody would extend the others.
+fn has_another_server(cx: &Context<'_, '_>, leases: &Leases) -> bool {
+    let named = cx.message.ias.iter().flat_map(names).filter(|prefix| !leases.is_reserved(*prefix));
+    let pools = named.filter_map(|prefix| cx.topology.pool_of(prefix));
+    let mut here = pools.filter(|pool| pool.link == cx.link.id).peekable();
+    here.peek().is_some() && here.all(|pool| cx.topology.mine_of_pool(pool.id).is_none())
 }
 
 fn answer_host(
@@ -38,6 +54,7 @@ fn answer_host(
 ) -> Option<IaAnswer> {
     let (ia_ref, listed) = (cx.ia_ref(ia), all_named(ia));
     let mut answer = IaAnswer::to(ia);
+    let renews = matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind);
     let mut silence = None;
     let mut is_claimed = false;
     for prefix in share_of(cx, host, ia) {
@@ -45,7 +62,8 @@ fn answer_host(
         if let (Ok(offered), Giving::Promise) = (given, giving) {
             // A client that comes from a lease of a pool keeps its key for Reconfigure.
             let held = listed.first().filter(|_| !listed.contains(&prefix)).unwrap_or(&prefix);
-            let extra = cx.extra_of_held(leases, *held);
+            let may_have_key = cx.link.reconfigure && (!renews || leases.is_extra_of(ia_ref, *held));
+            let extra = if may_have_key { cx.extra_of_held(leases, *held) } else { cx.extra() };
             given = leases.promise_fixed(cx.now, ia_ref, offered, extra).ok_or(NoFixed::NotNow);
         }
         match given {
@@ -71,9 +89,12 @@ fn answer_host(
     if answer.lines.is_empty() {
         return silence.map(|reason| leave_alone(answer, reason));
     }
-    if matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind) {
+    if renews {
         // The old leases are released only when the client shows that it has the new ones (R9).
-        if !cx.was_parked && answer.lines.iter().any(|line| listed.contains(&line.prefix)) {
+        if !cx.was_parked
+            && answer.lines.iter().any(|line| listed.contains(&line.prefix))
+            && !has_fresh_lease(cx, leases, ia)
+        {
             leases.release_unused(cx.now, ia_ref, &listed);
         }
         let is_known = |prefix: &Prefix| is_up_to_date(leases) || leases.has_record_of(ia_ref, *prefix);
@@ -81,6 +102,14 @@ fn answer_host(
         others.filter(is_known).for_each(|prefix| answer.withdraw(prefix));
     }
     Some(answer)
+}
+
+/// Whether the IA got a lease of a pool a moment ago. The message may then be a late copy of the one that this lease answered,
+/// and does not show what the client uses.
+fn has_fresh_lease(cx: &Context<'_, '_>, leases: &Leases, ia: &Ia<'_>) -> bool {
+    let Some(now) = leases.cluster_time_at_most(cx.now) else { return true };
+    let known = known_leases(leases, cx.ia_ref(ia));
+    known.iter().any(|lease| now.after_lifetime(lease.valid) < lease.valid_until + UNDER_WAY)
 }
 
 /// Whether this frontend would know of a reservation that began or ended a moment ago.
@@ -108,5 +137,7 @@ fn share_of(cx: &Context<'_, '_>, host: &Host, ia: &Ia<'_>) -> Prefixes {
 
 /// Ends the fixed leases that a Release or Decline names in an IA. Returns whether there were any.
 pub(super) fn end(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, kind: UpdateKind) -> bool {
+    // While a Release was parked, its client may have been given the lease again. So that lease is left to expire.
+    let kind = Some(kind).filter(|kind| !cx.was_parked || *kind == UpdateKind::Decline);
     names(ia).fold(false, |any, prefix| leases.end_fixed(cx.now, kind, cx.ia_ref(ia), cx.host, prefix) | any)
 }

@@ -1,6 +1,7 @@
 //! The hub with a real machine behind it: sessions, streams, loads, resumption, liveness, links.
 
 mod behind;
+mod hosts;
 mod inquiries;
 mod links;
 mod liveness;

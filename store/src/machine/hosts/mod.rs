@@ -2,6 +2,7 @@
 
 mod editing;
 mod fixed_leases;
+mod invariants;
 mod obstacles;
 mod record;
 mod reservations;

@@ -50,10 +50,24 @@ impl Machine {
                 .chain(self.owners_of_ranges(prefix, since))
                 .chain(self.ending_at(prefix))
         });
-        self.fixed_promises(record).chain(others)
+        let ends = record.shared.host.is_none().then(|| self.replaced_leases(prefix));
+        self.fixed_promises(record).chain(others).chain(ends.into_iter().flatten())
     }
 
-    fn leases_of_pools(&self, prefix: Prefix) -> impl Iterator<Item = Until<'_>> {
+    /// Leases of pools whose clients were given others in their place. If a late copy of a Renew could extend such a lease
+    /// again, the one that the client uses would be released (R9).
+    fn replaced_leases(&self, prefix: Prefix) -> impl Iterator<Item = Until<'_>> {
+        self.leases_of_pools(prefix).filter(|(obstacle, _)| {
+            let Obstacle::Lease(Lease { binding, state: LeaseState::Active, .. }) = obstacle else {
+                return false;
+            };
+            let of_client = self.leases.of_client(binding.link, &binding.duid);
+            of_client.filter(|lease| lease.binding == *binding && lease.state == LeaseState::Active).count()
+                > 1
+        })
+    }
+
+    pub(super) fn leases_of_pools(&self, prefix: Prefix) -> impl Iterator<Item = Until<'_>> {
         // Records do not overlap, so those that reach into the prefix are the last ones before its end.
         let before_end = self.leases.range(..=Prefix::address(prefix.last_bits())).rev();
         let leases = before_end.take_while(move |(other, _)| other.overlaps(prefix)).map(|(_, lease)| lease);

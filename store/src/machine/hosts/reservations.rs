@@ -188,6 +188,19 @@ impl ReservationTable {
         self.put_untold(record);
     }
 
+    /// Errors: an index or the largest bounds do not follow from the records.
+    pub(super) fn check(&self) -> Result<(), String> {
+        let mut lengths = Lengths::default();
+        self.keys().for_each(|prefix| lengths.add(*prefix));
+        let waiting =
+            self.values().filter(|record| record.wait.is_some()).map(|record| &record.shared.prefix);
+        let is_covered = |bounds| self.bounds_max.is_some_and(|max| max.at_least(bounds) == max);
+        let fits = lengths == self.lengths
+            && waiting.eq(&self.waiting)
+            && self.values().all(|r| is_covered(r.shared.bounds));
+        fits.then_some(()).ok_or_else(|| "the indexes of reservations do not fit the records".to_owned())
+    }
+
     pub(in crate::machine) fn take_changed(&mut self) -> BTreeSet<Prefix> {
         self.records.take_changed()
     }

@@ -56,6 +56,12 @@ impl HostTable {
         self.by_key.insert(host.key.clone(), number);
     }
 
+    /// Errors: an index has more or fewer entries than there are hosts.
+    pub(super) fn check(&self) -> Result<(), String> {
+        let fits = [self.by_name.len(), self.by_key.len()] == [self.records.len(); 2];
+        fits.then_some(()).ok_or_else(|| "the indexes of hosts do not fit the records".to_owned())
+    }
+
     pub(in crate::machine) fn take_changed(&mut self) -> BTreeSet<u64> {
         self.records.take_changed()
     }

@@ -63,6 +63,9 @@ impl Machine {
             let Some(record) = self.reservations.get(&prefix) else { continue };
             let obstacle = self.obstacles(record).next().map(|(_, until)| until);
             if obstacle.is_none() && record.shared.host.is_none() {
+                if record.wait.as_ref().is_some_and(|wait| wait.taken_from_pools.is_none()) {
+                    self.bar_adoption(prefix);
+                }
                 self.reservations.remove(prefix, out);
                 // Another reservation may have waited for this one.
                 self.reservations.want_round(self.time);
@@ -74,6 +77,20 @@ impl Machine {
             }
         }
         self.reservations.looked(&prefixes, self.time);
+    }
+
+    /// A fixed lease leaves no record, so its address looks as if nobody ever had it. If its former client could have it
+    /// adopted (R7), it might take it from a client of which the owner of the range has not told yet.
+    fn bar_adoption(&mut self, prefix: Prefix) {
+        let pools = self.network.iter().flat_map(|network| network.pools_at(prefix));
+        for ranges in pools.filter_map(|pool| pool.ranges_at(prefix)) {
+            if !self.ranges.contains_key(ranges.end()) {
+                // This counts when a range is granted.
+                self.granted_before.add(prefix.bits(), prefix.last_bits());
+            }
+            let granted: Vec<_> = self.ranges.range(ranges).map(|(range, _)| *range).collect();
+            granted.into_iter().for_each(|range| self.ranges.distrust(range));
+        }
     }
 
     /// The record of a reservation that waits for its host, if more clients may be given it now.

@@ -8,6 +8,7 @@ mod conflicts;
 mod ending;
 mod formats;
 mod heirs;
+mod hosts;
 
 mod lab;
 mod leases;

@@ -86,11 +86,11 @@ impl Leases {
     }
 
     /// A client releases or declines a reserved address or prefix. Returns whether that can be its fixed lease. The store
-    /// judges whether it is.
+    /// judges whether it is. Without a `kind`, it is told nothing.
     pub fn end_fixed(
         &mut self,
         now: LocalTime,
-        kind: UpdateKind,
+        kind: Option<UpdateKind>,
         ia: IaRef<'_>,
         host: Option<&Host>,
         prefix: Prefix,
@@ -100,8 +100,8 @@ impl Leases {
         if !is_host && !reservation.lease.as_ref().is_some_and(|lease| is_of(&lease.binding, ia)) {
             return false;
         }
-        if let Some(update) = self.fixed_update(now, kind, ia, prefix).filter(|_| !self.session.is_stopping())
-        {
+        let kind = kind.filter(|_| !self.session.is_stopping());
+        if let Some(update) = kind.and_then(|kind| self.fixed_update(now, kind, ia, prefix)) {
             self.fixed.untold.add(LeaseUpdate { base_version: self.events_read(), ..update });
         }
         true
@@ -109,10 +109,24 @@ impl Leases {
 
     /// The rare fields that a fixed lease was last promised with.
     pub(in crate::engine::leases) fn extra_of_fixed(&self, prefix: Prefix) -> Option<&LeaseExtra> {
-        match self.fixed.untold.get(prefix, Step::Promise) {
-            Some(untold) => untold.extra.as_deref(),
-            None => self.records.reservations.get(prefix)?.lease.as_ref()?.extra.as_deref(),
+        self.last_extra(prefix).map(|(_, extra)| extra)
+    }
+
+    /// Whether what [`Leases::extra_of`] finds is about this client. It may be about the one that had the address before.
+    #[must_use]
+    pub fn is_extra_of(&self, ia: IaRef<'_>, prefix: Prefix) -> bool {
+        match self.last_extra(prefix) {
+            Some((binding, _)) => binding.duid.as_bytes() == ia.duid,
+            None => self.has_record_of(ia, prefix),
         }
+    }
+
+    fn last_extra(&self, prefix: Prefix) -> Option<(&BindingKey, &LeaseExtra)> {
+        if let Some(untold) = self.fixed.untold.get(prefix, Step::Promise) {
+            return Some((&untold.binding, untold.extra.as_deref()?));
+        }
+        let told = self.records.reservations.get(prefix)?.lease.as_ref()?;
+        Some((&told.binding, told.extra.as_deref()?))
     }
 
     /// The extension from which the bounds of reservations count. `None`: the session may promise nothing.
