@@ -1,4 +1,4 @@
-//! Switches off each mechanism of the rules R1 to R9, one at a time. Within a limited number of seeds, the simulation
+//! Switches off each mechanism of the rules R1 to R10, one at a time. Within a limited number of seeds, the simulation
 //! must find a violation that clients see: an address with two owners (safety), or a client that keeps renewing and
 //! loses its lease, or that gets none although there is room (stability). With all mechanisms on, the same runs must
 //! pass.
@@ -37,8 +37,11 @@ const ROLLED_BACK: Scenario = ("rolled back", Plan::rolled_back);
 const LITTLE_ROOM: Scenario = ("little room", Plan::little_room);
 const STORE_LOST: Scenario = ("store lost", Plan::store_lost);
 const SHORTER: Scenario = ("shorter autonomy", Plan::shorter_autonomy);
+const RESERVED_IN_USE: Scenario = ("reserved in use", Plan::reserved_in_use);
+const RESERVED_ANEW: Scenario = ("reserved anew", Plan::reserved_anew);
+const SHARED_PORT: Scenario = ("shared port", Plan::shared_port);
 
-const SCENARIOS: [Scenario; 17] = [
+const SCENARIOS: [Scenario; 20] = [
     SCARCE,
     ROGUE,
     PARTNER_DIES,
@@ -56,6 +59,9 @@ const SCENARIOS: [Scenario; 17] = [
     LITTLE_ROOM,
     STORE_LOST,
     SHORTER,
+    RESERVED_IN_USE,
+    RESERVED_ANEW,
+    SHARED_PORT,
 ];
 
 /// More clients than addresses, and all kinds of faults, so an address that is freed too early is given away at once.
@@ -69,7 +75,7 @@ fn rogue(seed: u64) -> Plan {
 }
 
 /// Each mechanism with its rule, and the kind of run that tests it.
-const CASES: [(Mechanism, &str, Scenario); 23] = [
+const CASES: [(Mechanism, &str, Scenario); 26] = [
     (Mechanism::OneOrder, "order", MUCH_TO_TELL),
     (Mechanism::Idempotence, "order", RESENT),
     (Mechanism::ExclusiveRanges, "R1", SCARCE),
@@ -93,6 +99,9 @@ const CASES: [(Mechanism, &str, Scenario); 23] = [
     (Mechanism::Adoption, "R7", PARTNER_DIES),
     (Mechanism::CommittedFirstStays, "R8", ROGUE),
     (Mechanism::UnusedReleased, "R9", LITTLE_ROOM),
+    (Mechanism::ReservationBegins, "R10", RESERVED_IN_USE),
+    (Mechanism::ReservationEnds, "R10", RESERVED_ANEW),
+    (Mechanism::OneClientOfPort, "R10", SHARED_PORT),
 ];
 
 /// Pairs of mechanisms that make up for each other. In these runs, clients see no harm if one is off, but they do if

@@ -35,7 +35,7 @@ fn no_address_has_two_owners_whatever_breaks() {
     }
 }
 
-/// Checks that address registration (SV-381) and Reconfigure (SV-401 to SV-407) were used.
+/// Checks that address registration (SV-381), Reconfigure (SV-401 to SV-407) and fixed leases (R10) were used.
 fn what_links_offer_was_used(counts: &Counts) {
     let figures = [
         ("registrations made", counts.registrations_made),
@@ -54,6 +54,22 @@ fn what_links_offer_was_used(counts: &Counts) {
         ("Reconfigures answered", counts.reconfigures_answered),
         ("Information-requests asked for", counts.informed_when_asked),
         ("keys taken", counts.keys_taken),
+        ("hosts stored", counts.hosts_stored),
+        ("host files", counts.host_files),
+        ("reservations", counts.reservations),
+        ("reserved outside pools", counts.reserved_outside_pools),
+        ("reserved in another length", counts.reserved_in_another_length),
+        ("reserved for the holder", counts.reserved_for_the_holder),
+        ("reserved against the holder", counts.reserved_against_the_holder),
+        ("reservations passed on", counts.reservations_passed_on),
+        ("reservations ended", counts.reservations_ended),
+        ("reservations restored", counts.reservations_restored),
+        ("ports claimed", counts.ports_claimed),
+        ("ports handed over", counts.ports_handed_over),
+        ("ports claimed back", counts.ports_claimed_back),
+        ("fixed promises", counts.fixed_promises),
+        ("fixed held in the end", counts.fixed_held_in_the_end),
+        ("withdrawn for reservations", counts.withdrawn_for_reservations),
     ];
     let missing: Vec<&str> = figures.iter().filter(|(_, count)| *count == 0).map(|(name, _)| *name).collect();
     assert!(missing.is_empty(), "nothing was seen of: {missing:?}");

@@ -25,6 +25,7 @@ pub(super) struct Claims {
 impl World {
     /// Notes what a process has read.
     pub(super) fn note_claims(&mut self, slot: usize, message: &FromStore) {
+        self.note_reservations(slot, message);
         match message {
             FromStore::Welcome(welcome) => {
                 let front = &mut self.fronts[slot];

@@ -51,7 +51,8 @@ impl World {
             Attachment::Direct => self.send_to_frontends(message, address, true),
             Attachment::Relayed(levels) => {
                 let levels = usize::from(levels.clamp(1, 2));
-                let forward = relayed(address, levels, &message).expect("the message is far below the limit");
+                let forward = relayed(address, &self.port_of(number), levels, &message)
+                    .expect("the message is far below the limit");
                 self.send_to_frontends(forward, RELAYS[levels - 1], false);
             }
         }
@@ -330,8 +331,8 @@ impl World {
     }
 }
 
-fn relayed(client: Ipv6Addr, levels: usize, message: &[u8]) -> Result<Vec<u8>, EncodeError> {
-    let interface_id = [RawOption { code: opt::INTERFACE_ID, data: b"port-7" }];
+fn relayed(client: Ipv6Addr, port: &[u8], levels: usize, message: &[u8]) -> Result<Vec<u8>, EncodeError> {
+    let interface_id = [RawOption { code: opt::INTERFACE_ID, data: port }];
     let inner = ForwardLevel {
         header: RelayHeader { hop_count: 0, link_address: RELAY_LINK_ADDRESS, peer_address: client },
         options: &interface_id,

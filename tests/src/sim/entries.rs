@@ -115,6 +115,7 @@ impl World {
                     let other = last.is_some_and(|last| last != range.frontend);
                     self.counts.handoffs += u64::from(other);
                 }
+                StoreEvent::Host(event) => self.count_host_event(event),
                 StoreEvent::GiveBack { .. } => self.counts.ranges_asked_back += 1,
                 StoreEvent::Reconfigure(order) => self.judge_order(order),
                 _ => {}

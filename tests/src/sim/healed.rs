@@ -64,6 +64,7 @@ impl World {
             self.fail_as(Kind::Stability, words);
         }
         wrong.extend(self.unrecorded_holdings());
+        wrong.extend(self.unserved_hosts());
         wrong.extend(self.unreached());
         wrong.extend(self.unregistered());
         if !wrong.is_empty() {
@@ -110,7 +111,8 @@ impl World {
             }
             for association in &client.associations {
                 for (prefix, _) in association.leases.iter().filter(|l| l.1 > now) {
-                    let recorded = machine.lease(*prefix).is_some_and(|l| {
+                    let fixed = machine.reservation(*prefix).and_then(|r| machine.fixed_lease(r));
+                    let recorded = machine.lease(*prefix).into_iter().chain(&fixed).any(|l| {
                         l.binding.duid.as_bytes() == client.duid
                             && (l.state == LeaseState::Active || (endless && l.state.awaits_freeing()))
                     });

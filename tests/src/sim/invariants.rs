@@ -106,6 +106,10 @@ impl World {
         {
             return Some(format!("takes cluster time for {bound:?} at most, and it is {now_at_least:?}"));
         }
+        if self.is_fixed(slot, duid, prefix, valid) {
+            self.counts.fixed_promises += 1;
+            return None;
+        }
         if until <= known.until || bound.unwrap_or(now_at_least) + valid <= known.cluster_until {
             return None;
         }
@@ -198,7 +202,7 @@ impl World {
     }
 
     /// Stability: a client that renews valid leases is not told to stop using them, except for addresses that it once
-    /// declined.
+    /// declined, and where a reservation explains it.
     pub(super) fn judge_withdrawn(
         &mut self,
         slot: usize,
@@ -213,7 +217,11 @@ impl World {
             let declined = self.clients[client].declined.contains(prefix);
             let Some(by) = self.oracle.promiser(self.now, holder, *prefix) else { continue };
             let overridden = self.is_overridden(slot) || self.operator.overridden.contains(&by);
-            if declined || overridden || self.is_given_up(*prefix) {
+            if declined
+                || overridden
+                || self.is_given_up(*prefix)
+                || self.reservation_explains(slot, client, *prefix)
+            {
                 continue;
             }
             let record = self.store.reference.lease(*prefix).map_or_else(

@@ -15,11 +15,13 @@ mod client;
 mod client_talk;
 mod clock;
 mod connection;
+mod counts;
 mod directed;
 mod entries;
 mod faults;
 mod frontend;
 mod healed;
+mod hosts;
 mod invariants;
 mod many;
 mod network;
@@ -40,9 +42,10 @@ mod services;
 mod store;
 mod world;
 
+pub use counts::Counts;
 pub use many::{first_failure, run_all};
 pub use plan::{Flavour, Operator, Plan};
-pub use report::{Counts, Failure, Kind, Report};
+pub use report::{Failure, Kind, Report};
 pub use sabotaged::Sabotage;
 
 /// Runs one plan to its end.

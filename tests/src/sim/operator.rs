@@ -112,6 +112,13 @@ impl World {
                 self.note_unsettled(network);
                 self.operator.in_force = Some(network.as_ref().clone());
             }
+            (Command::ApplyNetwork { .. }, Outcome::NetworkRefused(refusal))
+                if refusal.to_string().contains("` of the network file: ") =>
+            {
+                // A host clashes with one of the store, so the operator gives that edit up.
+                self.counts.host_files_refused += 1;
+                self.set_hosts_of_file(self.operator.in_force.iter().flat_map(|n| n.hosts.clone()).collect());
+            }
             (Command::ApplyNetwork { .. }, Outcome::NetworkRefused(refusal)) => {
                 self.fail(format!("a configuration was refused: {refusal}"));
             }

@@ -5,6 +5,7 @@
 use super::client::{Attachment, ClientPlan};
 use super::clock::{Nanos, nanos, secs};
 use super::faults::Fault;
+use super::hosts::HostEdit;
 use super::networks::{Spans, draw_network, frontends};
 use super::odd::Oddity;
 use super::sabotaged::Sabotage;
@@ -90,6 +91,8 @@ pub(super) enum Step {
     Mend(Fault),
     /// Every client does this.
     Clients(Act),
+    /// An operator edits hosts.
+    Host(HostEdit),
     /// An operator gives all pools this autonomy.
     Autonomy {
         /// In seconds.
@@ -129,6 +132,8 @@ pub struct Plan {
     /// Whether frontends show the proof of their machine's lock (R6).
     pub(super) host_proofs: bool,
     pub(super) clients: Vec<ClientPlan>,
+    /// Over how many ports the clients behind relays are spread.
+    pub(super) ports: usize,
     pub(super) services: Services,
     pub(super) rho_ppm: u32,
     /// How long faults occur.
@@ -164,7 +169,7 @@ impl Plan {
     #[must_use]
     pub fn draw(seed: u64) -> Self {
         let at = usize::try_from(seed % Flavour::ALL.len() as u64).expect("a remainder of a small number");
-        Self::of(seed, Flavour::ALL[at], Sabotage::None).with_services().with_losses()
+        Self::of(seed, Flavour::ALL[at], Sabotage::None).with_services().with_losses().with_hosts()
     }
 
     /// In one of four runs, the store is lost for good once, early enough for the wait to end within the run. Where
@@ -206,6 +211,7 @@ impl Plan {
             load_piece_len: [1, 5, 50][rng.random_range(0..3)],
             host_proofs: rng.random_bool(0.5),
             clients,
+            ports: 1,
             services: Services::default(),
             rho_ppm: 1000,
             faults_for: if crowded {

@@ -171,6 +171,14 @@ impl World {
         };
         self.counts.reconfigures_sent += 1;
         let wrong = match (self.given_keys.of(asking.server, asking.client), self.orders.of(asking.replay)) {
+            // A fixed lease does not say which server gave it, so the client's key may be another server's.
+            (None, _)
+                if self.knows_fixed_lease(slot, asking.client)
+                    && self.given_keys.0.keys().any(|(_, client)| client == asking.client) =>
+            {
+                self.counts.fixed_asked_by_another_server += 1;
+                None
+            }
             (None, _) => Some("SV-401: it was never given a key".to_owned()),
             (_, None) => Some(format!("SV-405: replay value {} is of no order", asking.replay)),
             (Some(given), _) if !asking.is_signed_by(&given.key) => Some("SV-404: not by its key".to_owned()),

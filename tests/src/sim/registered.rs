@@ -21,6 +21,7 @@ use leasehold_proto::session::{FromStore, StoreEvent};
 use leasehold_proto::words::{LogIndex, Prefix};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
+use std::time::Duration;
 
 /// What a frontend's process knows of registered addresses.
 #[derive(Debug, Default)]
@@ -107,6 +108,10 @@ impl World {
             return None;
         }
         if !self.fronts[slot].registered.knew(prefix.bits()) {
+            return None;
+        }
+        // A reservation counts more than a registration.
+        if self.is_fixed(slot, duid, prefix, Duration::ZERO) {
             return None;
         }
         // An odd client may go on claiming a lease that it was given before.

@@ -6,8 +6,10 @@
 use super::client::Client;
 use super::clock::{DriftClock, Nanos, TRUE_RATE, secs};
 use super::connection::Connections;
+use super::counts::Counts;
 use super::faults::Fault;
 use super::frontend::Front;
+use super::hosts::Hosts;
 use super::invariants::Told;
 use super::network::{Datagram, Weather};
 use super::operator::Operators;
@@ -16,7 +18,7 @@ use super::orders::Orders;
 use super::plan::{Plan, Step};
 use super::reconfigured::GivenKeys;
 use super::registering::OwnAddresses;
-use super::report::{Counts, Failure, Kind, Report};
+use super::report::{Failure, Kind, Report};
 use super::sabotaged::Sabotage;
 use super::services::services_rng;
 use super::store::Store;
@@ -145,6 +147,7 @@ pub(super) struct World {
     pub(super) connections: Connections,
     pub(super) oracle: Oracle,
     pub(super) operator: Operators,
+    pub(super) hosts: Hosts,
     pub(super) orders: Orders,
     pub(super) given_keys: GivenKeys,
     pub(super) own: OwnAddresses,
@@ -221,6 +224,7 @@ impl World {
             connections: Connections::default(),
             oracle: Oracle::default(),
             operator: Operators::new(&plan),
+            hosts: Hosts::default(),
             orders: Orders::default(),
             given_keys: GivenKeys::default(),
             own: OwnAddresses::default(),
@@ -340,6 +344,7 @@ impl World {
             Step::Break(fault) => self.break_it(fault),
             Step::Mend(fault) => self.mend(fault),
             Step::Clients(act) => self.all_clients(act),
+            Step::Host(edit) => self.edit_hosts(edit),
             Step::Autonomy { secs } => self.set_autonomy(secs),
         }
     }

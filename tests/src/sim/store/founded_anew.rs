@@ -25,6 +25,7 @@ impl World {
             return;
         };
         self.counts.clusters_founded_anew += 1;
+        self.counts.reservations_restored += old.reservations_above(None).count() as u64;
         note!(self, "the store is lost at index {}, and founded anew", old.applied());
         for node in 0..self.store.nodes.len() {
             self.break_connections_of_node(node);
