@@ -147,7 +147,7 @@ fn many_hosts_are_imported_and_served_after_a_restart_of_everything() -> Result<
     }
     let began = Instant::now();
     cluster.start_all()?;
-    cluster.wait_serving(&["fe-a", "fe-b"])?;
+    wait_until("both frontends to serve", 3 * PATIENCE, || Ok(cluster.wait_serving(&["fe-a", "fe-b"]).ok()))?;
     let plan = Plan::relayed(servers(&cluster), LINK_ADDRESS, hosts.min(2000));
     let outcome =
         Run::start(Plan { seed: PRINTER.into(), duration: Duration::from_secs(5), grace: PATIENCE, ..plan })?

@@ -35,11 +35,14 @@ impl<S: ReplySink> Desk<'_, S> {
         }
         if is_request && !self.leases.is_connected() {
             let mut named = named_by_ia(at.link_id(), message);
-            if named.any(|(ia, prefix)| self.leases.has_ended(ia, prefix)) {
+            if named.any(|(ia, prefix)| self.leases.has_ended(ia, prefix) && !self.leases.is_reserved(prefix))
+            {
                 return Some(OfferedBy::Partner);
             }
         }
         let asked_for = message.ias.iter().flat_map(|ia| ia.leases()).filter_map(|lease| named(&lease));
+        // Either partner gives a fixed lease, whoever owns its range.
+        let asked_for = asked_for.filter(|prefix| !self.leases.is_reserved(*prefix));
         // Free leases do not count. Only one of the partners may know who had them last, and both must decide alike.
         let is_held =
             |prefix| self.leases.holder_of(prefix).is_some_and(|(_, state)| state != LeaseState::Free);

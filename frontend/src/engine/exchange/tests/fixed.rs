@@ -230,3 +230,12 @@ fn r10_a_new_session_answers_nobody_before_it_knows_the_hosts_and_drops_those_th
     lab.apply(FromStore::Load(LoadChunk { hosts_done: true, ..Default::default() }));
     assert_eq!(ask(&mut lab), Some(false));
 }
+
+#[test]
+fn r10_a_request_for_a_fixed_lease_is_not_left_to_the_lost_owner_of_its_range() {
+    let of_partner = "2001:db8:1::1810";
+    let mut lab = with(&host(DUID, &[of_partner]));
+    lab.liveness("fe-b", false);
+    lab.send(Msg::solicit().na(1, &[])).unwrap();
+    assert_eq!(lab.send(Msg::request().na(1, &[of_partner])).unwrap().na().one(), prefix(of_partner));
+}
