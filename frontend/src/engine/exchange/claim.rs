@@ -70,7 +70,7 @@ impl<S: ReplySink> Desk<'_, S> {
         speaker: &Speaker<'_>,
         occasion: Occasion<'_>,
     ) -> Result<Option<Claimed<'t>>, Discard> {
-        let server = choose_server(topology, message, link, speaker)?;
+        let server = choose_server(topology, message, link, speaker, |lease| self.leases.is_reserved(lease))?;
         let at = LinkAndServer { topology, link, server };
         self.trace.tell(|event| traced::server(event, at.relationship()));
         if occasion == Occasion::Arrived {

@@ -30,19 +30,7 @@ pub(super) fn answer(
     ia: &Ia<'_>,
     giving: Giving,
 ) -> Option<IaAnswer> {
-    if cx.message.kind == MessageKind::Rebind && !cx.sole_server && has_another_server(cx, leases) {
-        return Some(leave_alone(IaAnswer::to(ia), Discard::AnothersLease));
-    }
     answer_host(cx, leases, cx.host?, ia, giving)
-}
-
-/// Whether the client's leases of pools are all with other frontends. A reserved lease does not show who gave it. If it
-/// brought the client over to this server, nobody would extend the others.
-fn has_another_server(cx: &Context<'_, '_>, leases: &Leases) -> bool {
-    let named = cx.message.ias.iter().flat_map(names).filter(|prefix| !leases.is_reserved(*prefix));
-    let pools = named.filter_map(|prefix| cx.topology.pool_of(prefix));
-    let mut here = pools.filter(|pool| pool.link == cx.link.id).peekable();
-    here.peek().is_some() && here.all(|pool| cx.topology.mine_of_pool(pool.id).is_none())
 }
 
 fn answer_host(

@@ -18,7 +18,7 @@ use crate::engine::leases::Service;
 use crate::engine::{Cause, Packet};
 use leasehold_proto::network::{Answering, BucketMode, Relationship};
 use leasehold_proto::pool::Pool;
-use leasehold_proto::words::FrontendId;
+use leasehold_proto::words::{FrontendId, Prefix};
 use siphasher::sip::{SipHasher13, SipHasher24};
 
 /// Number of buckets. Why a power of two that fits an octet: the bucket is the low octet of the hash.
@@ -65,6 +65,7 @@ pub(super) fn choose_server(
     message: &ClientMessage<'_>,
     link: LinkAt,
     speaker: &Speaker<'_>,
+    is_reserved: impl Fn(Prefix) -> bool,
 ) -> Result<RelationshipAt, Discard> {
     if let Some(server_duid) = message.server_id {
         return topology.mine_with_duid(server_duid).ok_or(Discard::OtherServer);
@@ -73,7 +74,8 @@ pub(super) fn choose_server(
     if message.kind == MessageKind::Rebind && count > 1 {
         // Leases from another link do not count: the server of the client here withdraws them.
         let is_here = |pool: &&Pool| pool.link == topology.link(link).id;
-        let named = message.ias.iter().flat_map(names);
+        // Nor do reserved ones, which any server may have given.
+        let named = message.ias.iter().flat_map(names).filter(|prefix| !is_reserved(*prefix));
         let mut pools = named.filter_map(|prefix| topology.pool_of(prefix)).filter(is_here).peekable();
         if pools.peek().is_some() {
             // The leases show which server gave them. No other server answers this Rebind.

@@ -239,3 +239,11 @@ fn r10_a_request_for_a_fixed_lease_is_not_left_to_the_lost_owner_of_its_range() 
     lab.send(Msg::solicit().na(1, &[])).unwrap();
     assert_eq!(lab.send(Msg::request().na(1, &[of_partner])).unwrap().na().one(), prefix(of_partner));
 }
+
+#[test]
+fn r10_a_release_that_was_parked_is_answered_and_ends_no_fixed_lease() {
+    let mut lab = Lab::with("fe-b", network());
+    reserve(&mut lab, &host(DUID, &[OUTSIDE]), &Access::Open);
+    assert!(lab.send(Msg::to_server(msg::RELEASE).na(1, &[OUTSIDE])).is_none());
+    assert_eq!((lab.liveness("fe-a", false).len(), told(&lab)), (1, Vec::new()));
+}
