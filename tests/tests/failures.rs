@@ -6,6 +6,7 @@
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs;
 use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};

@@ -73,6 +73,15 @@ struct Client {
     has_left: bool,
 }
 
+/// A lease that a client held and was told to stop using.
+#[derive(Debug, PartialEq, Eq)]
+pub struct TakenBack {
+    /// Its address or prefix.
+    pub lease: Prefix,
+    /// What the client held after that Reply.
+    pub instead: Vec<Prefix>,
+}
+
 /// The judge.
 #[derive(Debug, Default)]
 pub struct Judge {
@@ -85,7 +94,7 @@ pub struct Judge {
     /// When each repeated message passed.
     repeats: Vec<Duration>,
     given_twice: u64,
-    taken_back: Vec<Prefix>,
+    taken_back: Vec<TakenBack>,
     unreadable: u64,
     examples: Vec<String>,
 }
@@ -153,7 +162,7 @@ impl Judge {
         self.replies.push((at, from));
         let Some(duid) = message.client_id else { return };
         let Client { number, has_left: false, .. } = *client(&mut self.clients, duid) else { return };
-        let mut promised = false;
+        let (mut promised, taken_before) = (false, self.taken_back.len());
         for ia in &message.ias {
             for lease in ia.leases() {
                 let refused = lease.status().is_some_and(|status| status.code != status::SUCCESS);
@@ -165,6 +174,9 @@ impl Judge {
                     promised |= self.promised(at, from, (number, duid), prefix, lease.valid_secs);
                 }
             }
+        }
+        for taken in &mut self.taken_back[taken_before..] {
+            taken.instead.extend(self.holdings.of(local(at), number));
         }
         if promised && let Some(client) = self.clients.get_mut(duid) {
             for (wanted, since) in std::mem::take(&mut client.waiting) {
@@ -187,7 +199,7 @@ impl Judge {
         let holds = held.contains(&lease);
         if valid == Lifetime::ZERO {
             if holds {
-                self.taken_back.push(lease);
+                self.taken_back.push(TakenBack { lease, instead: Vec::new() });
                 self.example(|| format!("{} was told to stop using {lease}", hex(duid)));
             }
             self.holdings.end(number, lease);
@@ -247,7 +259,7 @@ impl Judge {
 
     /// The leases that a client held and was told to stop using.
     #[must_use]
-    pub fn taken_back(&self) -> &[Prefix] {
+    pub fn taken_back(&self) -> &[TakenBack] {
         &self.taken_back
     }
 

@@ -1,5 +1,5 @@
 //! The network under the nemesis, and the edits that an operator makes. No edit takes an address out of its pools, so
-//! none may cost a client its lease, except one that is reserved for another.
+//! none may cost a client its lease, except one that is reserved for another, or that a fixed lease replaces.
 
 use std::net::Ipv6Addr;
 

@@ -9,7 +9,7 @@ use leasehold_proto::words::Prefix;
 use super::fault::Fault;
 use super::network::is_reservable;
 use super::{FRONTENDS, STORES, WORK};
-use crate::failures::judge::{Judge, Wait, Wanted};
+use crate::failures::judge::{Judge, TakenBack, Wait, Wanted};
 use crate::failures::site::is_generated;
 use crate::netns::Node;
 
@@ -39,7 +39,10 @@ impl Round<'_> {
         [before, after]: [&BTreeMap<Prefix, String>; 2],
     ) -> Result<()> {
         ensure!(judge.given_twice() == 0, "given twice: {:#?}", judge.examples());
-        let taken: Vec<_> = judge.taken_back().iter().filter(|lease| !is_reservable(**lease)).collect();
+        let is_for_a_host = |taken: &TakenBack| {
+            is_reservable(taken.lease) || taken.instead.iter().copied().any(is_reservable)
+        };
+        let taken: Vec<_> = judge.taken_back().iter().filter(|taken| !is_for_a_host(taken)).collect();
         ensure!(taken.is_empty(), "taken from their holders: {taken:?}");
         ensure!(judge.unreadable() == 0, "{} messages cannot be read", judge.unreadable());
         let mut held = judge.held(now);
