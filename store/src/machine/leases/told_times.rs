@@ -10,7 +10,7 @@
 
 use crate::machine::Machine;
 use crate::machine::network::PoolState;
-use leasehold_proto::lease::{Lease, LeaseUpdate};
+use leasehold_proto::lease::{Lease, LeaseUpdate, UpdateKind};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::words::Epoch;
 
@@ -26,7 +26,7 @@ const LIFETIMES_AHEAD: u32 = 8;
 /// frontend's clock for it runs ahead while no store node leads. To correct that time is no sign of a broken frontend.
 pub(super) fn promises_alike(a: &LeaseUpdate, b: &LeaseUpdate) -> bool {
     let promise = |u: &LeaseUpdate| (u.valid_until, u.valid, u.preferred, u.ack_until);
-    promise(a) == promise(b)
+    matches!(a.kind, UpdateKind::Release | UpdateKind::Decline) || promise(a) == promise(b)
 }
 
 impl Machine {
