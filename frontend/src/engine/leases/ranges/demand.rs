@@ -53,6 +53,9 @@ pub(super) struct Stock {
     pub(super) slots: u64,
     /// Free slots in the ranges that can be used.
     pub(super) free: u64,
+    /// Slots in ranges that wait for the load. They count as free until a client gets nothing. Otherwise a frontend would
+    /// take the whole pool during a long load.
+    pub(super) unread: u64,
 }
 
 /// The sizes of a pool and its ranges.
@@ -228,7 +231,10 @@ impl Demand {
 
     /// How many ranges to ask for now, for the reserve alone.
     pub(super) fn due_for_reserve(&self, now: LocalTime, stock: Stock) -> Option<u32> {
-        let slots = self.reserve.due(now, stock.free).filter(|_| self.outstanding.is_none())?;
+        let slots = self
+            .reserve
+            .due(now, stock.free.saturating_add(stock.unread))
+            .filter(|_| self.outstanding.is_none())?;
         let most = self.scale.pool_ranges.div_ceil(SHARE).min(RANGES_MAX);
         u32::try_from((slots / self.scale.range_slots).min(most)).ok().filter(|ranges| *ranges > 0)
     }
@@ -247,7 +253,8 @@ impl Demand {
             // What the partner has in a scarce pool is asked for only if a client needs it. Otherwise the partners
             // would ask each other in turns, and the pause between two requests would meet a client.
             let is_left_to_partner = self.scale.scarce && self.reserve.outlook.ungranted == 0;
-            if is_left_to_partner || stock.free >= self.low_water(now, stock) {
+            let expected = if self.missed.get() == 0 { stock.unread } else { 0 };
+            if is_left_to_partner || stock.free.saturating_add(expected) >= self.low_water(now, stock) {
                 return None;
             }
         }

@@ -157,6 +157,11 @@ impl OwnedRange {
         }
     }
 
+    /// The size of the range while it is not known which slots are free; else 0.
+    pub(super) fn unread(&self) -> u64 {
+        if self.readiness == Readiness::Ready { 0 } else { self.size() }
+    }
+
     pub(super) fn is_scanning(&self) -> bool {
         matches!(self.readiness, Readiness::Scanning(_))
     }

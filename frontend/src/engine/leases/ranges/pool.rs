@@ -48,6 +48,7 @@ pub(in crate::engine::leases) struct PoolRanges {
     due: BTreeSet<(ClusterTime, usize)>,
     slots: u64,
     free: u64,
+    unread: u64,
     pub(in crate::engine::leases) demand: Demand,
     /// Set while the store wants some ranges back for the partner.
     pub(super) wish: Option<Wish>,
@@ -68,6 +69,7 @@ impl PoolRanges {
             due: BTreeSet::new(),
             slots: 0,
             free: 0,
+            unread: 0,
             demand: Demand::new(pool),
             wish: None,
         }
@@ -97,7 +99,7 @@ impl PoolRanges {
 
     /// How many ranges are owned, and how many slots and free slots they have.
     pub(super) fn stock(&self) -> Stock {
-        Stock { ranges: self.count(), slots: self.slots, free: self.free }
+        Stock { ranges: self.count(), slots: self.slots, free: self.free, unread: self.unread }
     }
 
     /// Whether the store is to be asked for ranges now.
@@ -128,7 +130,9 @@ impl PoolRanges {
     ) -> Option<R> {
         let range = self.owned.get_mut(place)?.as_mut()?;
         let (before, due_before) = (range.free(), range.next_due());
+        let others_unread = self.unread.saturating_sub(range.unread());
         let result = f(range, &self.geometry, &self.reserved);
+        self.unread = others_unread.saturating_add(range.unread());
         self.free = self.free.saturating_sub(before).saturating_add(range.free());
         let slice = self.geometry.slice_of(range.first());
         self.common.set(place, slice, range.room(SlotKind::Common) > 0);
@@ -166,6 +170,7 @@ impl PoolRanges {
         self.common.grow(place + 1);
         self.kept.grow(place + 1);
         self.slots = self.slots.saturating_add(range.size());
+        self.unread = self.unread.saturating_add(range.unread());
         self.free = self.free.saturating_add(range.free());
         self.common.set(place, slice, range.room(SlotKind::Common) > 0);
         self.owned[place] = Some(range);
@@ -184,6 +189,7 @@ impl PoolRanges {
         let Some(place) = self.by_slice.remove(&slice) else { return };
         if let Some(range) = self.owned.get_mut(place).and_then(Option::take) {
             self.slots = self.slots.saturating_sub(range.size());
+            self.unread = self.unread.saturating_sub(range.unread());
             self.free = self.free.saturating_sub(range.free());
             self.common.set(place, slice, false);
             self.kept.set(place, slice, false);

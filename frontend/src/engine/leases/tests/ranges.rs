@@ -246,3 +246,16 @@ fn sv_303_a_range_with_an_offer_is_there_when_the_client_requests_it() {
     b.answer_all();
     assert_eq!(b.leases.create(b.now(), IaRef::of(&key), &wanted).unwrap().prefix, hint);
 }
+
+#[test]
+fn beside_a_range_that_waits_for_the_load_another_is_asked_for_only_if_a_client_needs_it() {
+    let mut b = Bench::new();
+    b.welcome(ME, false, 0);
+    b.drain();
+    b.answer_all();
+    b.grant(POOL, 0, false);
+    assert_eq!(requests(&b.drain(), POOL), Vec::<u32>::new());
+    b.answer_all();
+    assert!(b.create(1).is_err());
+    assert_eq!(requests(&b.drain(), POOL), [1]);
+}
