@@ -137,7 +137,9 @@ impl<S: ReplySink> Desk<'_, S> {
             if let Some((others_plan, others_cx)) = self.ask_others(at, question, served(&plan))? {
                 plan = others_plan;
                 cx = others_cx;
-            } else if may_be_served_elsewhere(at, question) {
+            } else if may_be_served_elsewhere(at, question)
+                && (plan.gives_nothing() || self.may_still_wait(at, cx.client_hash, message))
+            {
                 return Err(Discard::NotOurs);
             }
         }

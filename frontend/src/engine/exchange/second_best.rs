@@ -10,7 +10,7 @@ use super::context::Context;
 use super::desk::Desk;
 use super::plan::Plan;
 use super::turn::is_mine;
-use crate::codec::MessageKind;
+use crate::codec::{ClientMessage, MessageKind};
 use crate::engine::ReplySink;
 use crate::engine::leases::{Leases, NoLease, Service};
 use hashbrown::HashMap;
@@ -23,7 +23,7 @@ use std::time::Duration;
 const SOLICITS_LEFT: Duration = Duration::from_millis(2500);
 /// The same for a renewal, which comes again after some ten seconds, and after thirty.
 const RENEWALS_LEFT: Duration = Duration::from_secs(20);
-/// A client is left to the partner once in this time, whatever its Elapsed Time says.
+/// Renewals, and Solicits whose Elapsed Time stays 0, are left to the partner once in this time.
 const ONCE_IN: Duration = Duration::from_secs(300);
 /// Further clients get what there is.
 const CLIENTS_MAX: usize = 16_384;
@@ -36,7 +36,12 @@ pub(super) struct LeftClients {
 }
 
 impl LeftClients {
-    fn waited(&mut self, now: LocalTime, client: u64) -> Duration {
+    fn waited(&mut self, now: LocalTime, mut client: u64, message: &ClientMessage<'_>) -> Duration {
+        // A client that counts its time is left to the partner at each of its starts. It may have its leases there.
+        if message.kind == MessageKind::Solicit && message.elapsed_ms() > 0 {
+            self.since.remove(&client);
+            client ^= message.transaction_id.0.iter().fold(1, |id, octet| id << 8 | u64::from(*octet));
+        }
         if now >= self.next_sweep {
             self.since.retain(|_, since| now < *since + ONCE_IN);
             self.next_sweep = now + RENEWALS_LEFT;
@@ -71,7 +76,18 @@ impl<S: ReplySink> Desk<'_, S> {
             && turn.relationship.answering != Answering::Any
             && is_mine(&turn)
             && Duration::from_millis(message.elapsed_ms().into()) < patience
-            && self.exchange.left_clients.waited(self.now, client) < patience
+            && self.exchange.left_clients.waited(self.now, client, message) < patience
+    }
+
+    /// Whether a partial offer is still held back for another server. Some clients always send an Elapsed Time of 0.
+    pub(super) fn may_still_wait(
+        &mut self,
+        at: LinkAndServer<'_>,
+        client: u64,
+        message: &ClientMessage<'_>,
+    ) -> bool {
+        self.exchange.left_clients.waited(self.now, client, message).as_millis()
+            <= at.relationship().takeover_after_ms.into()
     }
 }
 

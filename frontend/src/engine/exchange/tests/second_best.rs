@@ -76,3 +76,18 @@ fn a_new_router_goes_to_the_server_that_has_both_its_leases() {
         assert_eq!((offer.server_id.as_deref(), offer.pd().leases.len()), (Some(OTHER_SERVER_DUID), 1));
     }
 }
+
+#[test]
+fn fo_904_a_router_is_left_to_the_partner_at_each_of_its_starts() {
+    let mut lab = with_ranges("fe-a", network(), &[ADDRESSES]);
+    lab.engine.disconnected(lab.now);
+    for start in 0..3 {
+        for ms in [0, 1000] {
+            assert!(
+                lab.send(Msg::solicit().xid([1, 0, start]).elapsed_ms(ms).na(1, &[]).pd(2, &[])).is_none()
+            );
+            lab.wait(1000);
+        }
+        lab.wait(5000);
+    }
+}
