@@ -17,7 +17,9 @@ pub(super) async fn ask(access: &StoreAccess, old: &Network, new: &Network) -> V
 }
 
 fn lines(old: &Network, new: &Network, sessions: &[v1::FrontendInfo], pools: &[v1::PoolInfo]) -> Vec<String> {
-    let open = sessions.iter().filter(|s| s.current && !(s.closed || s.ended || s.declared_down));
+    let open = sessions
+        .iter()
+        .filter(|s| s.current && s.live && !(s.draining || s.closed || s.ended || s.declared_down));
     let running: BTreeSet<&str> = open.map(|session| session.name.as_str()).collect();
     let mut active = BTreeMap::<&str, u64>::new();
     for pool in pools {
@@ -36,8 +38,8 @@ fn lines(old: &Network, new: &Network, sessions: &[v1::FrontendInfo], pools: &[v
         let leases: u64 = before.filter_map(|pool| active.get(pool.name.as_str())).sum();
         let names = frontends.join(", ");
         (leases > 0).then(|| format!(
-            "{subject}: nobody will serve its clients ({leases} leases), since none of its frontends ({names}) has a \
-             session: check the names, or start one"
+            "{subject}: nobody will serve its clients ({leases} leases), since none of its frontends ({names}) is \
+             serving: check the names, or start one"
         ))
     };
     let wire = new.to_wire();
@@ -73,11 +75,19 @@ mod tests {
             )
         };
         let said = |servers: &str, count| {
-            let session = v1::FrontendInfo { name: "fe-b".into(), current: true, ..Default::default() };
+            let session =
+                v1::FrontendInfo { name: "fe-b".into(), current: true, live: true, ..Default::default() };
+            let crashed = v1::FrontendInfo { name: "fa".into(), live: false, ..session.clone() };
+            let drained = v1::FrontendInfo { name: "fb".into(), draining: true, ..session.clone() };
             let leases = vec![v1::StateCount { state: v1::LeaseState::Active.into(), count }];
             let pool = v1::PoolInfo { name: "p#0".into(), leases, ..Default::default() };
-            lines(&network("p", "auto.frontends = ['fe-b']"), &network("q", servers), &[session], &[pool])
-                .concat()
+            lines(
+                &network("p", "auto.frontends = ['fe-b']"),
+                &network("q", servers),
+                &[session, crashed, drained],
+                &[pool],
+            )
+            .concat()
         };
         assert!(said(&pair("fb"), 7).starts_with("relationship r: nobody will serve its clients (7 leases)"));
         assert!(said("auto.frontends = ['fb']", 7).starts_with("auto: nobody"));
