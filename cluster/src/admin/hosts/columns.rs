@@ -104,6 +104,19 @@ impl Header {
         })
     }
 
+    /// The title of an unread column that holds an address or prefix in this row, if no column is read for that kind.
+    pub(super) fn unread_with_addresses(&self, row: &csv::StringRecord) -> Option<&str> {
+        let is_missed = |cell: &str| {
+            let first = cell.trim().split([' ', ',', ';', '\n']).next().unwrap_or_default();
+            let (address, key) =
+                first.split_once('/').map_or((first, "addresses"), |(address, _)| (address, "prefixes"));
+            !self.keys.contains(&Some(key))
+                && address.parse::<std::net::Ipv6Addr>().is_ok_and(|address| !address.is_unicast_link_local())
+        };
+        let at = self.keys.iter().zip(row).position(|(key, cell)| key.is_none() && is_missed(cell))?;
+        Some(self.titles.get(at)?.trim())
+    }
+
     /// A warning for each column with a title that is not read.
     pub(super) fn ignored(&self) -> impl Iterator<Item = String> {
         let unread = self

@@ -155,6 +155,12 @@ impl<'t> Sheet<'t> {
                 "names no client: give its DUID, its hardware address, or what its relay says".to_owned()
             );
         }
+        // The host would replace one that has these addresses.
+        if let Some(title) = self.header.unread_with_addresses(record) {
+            return Err(format!(
+                "column `{title}` holds an IPv6 address and is not read: call it `addresses` or `prefixes`, or remove it"
+            ));
+        }
         if host.encoded_len() > HOST_OCTETS_MAX {
             return Err("is far too long for a host: put options into a class".to_owned());
         }

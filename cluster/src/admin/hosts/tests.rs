@@ -141,3 +141,13 @@ fn accents_and_lifetimes_are_read_in_each_of_their_forms() {
         assert_eq!((hosts[0].name.as_str(), hosts[0].valid_lifetime_secs), ("buro", 3600));
     }
 }
+
+#[test]
+fn addresses_under_an_unknown_title_are_not_dropped() {
+    let (hosts, refused, _) = read("name,mac,Feste IP\na,525400000001,2001:db8::9\n");
+    assert!(
+        hosts.is_empty() && refused[0].starts_with("2: column `Feste IP` holds an IPv6 address"),
+        "{refused:?}"
+    );
+    assert_eq!(read("name,mac,address,gateway\na,525400000001,2001:db8::9,2001:db8::1\n").0.len(), 1);
+}

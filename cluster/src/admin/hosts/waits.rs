@@ -84,6 +84,9 @@ impl WaitView {
         if !reasons.is_empty() {
             line += &format!(": it waits for {}", reasons.join("; for "));
         }
+        if self.waits_for.iter().any(|obstacle| obstacle.kind == "lease") {
+            line += ". If that client is gone for good, `lease free` ends its lease";
+        }
         if let Some(duid) = &self.holder_duid {
             line += &format!(". If client {duid} is this host, it is served already");
         }
