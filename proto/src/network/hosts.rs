@@ -29,6 +29,12 @@ impl Network {
         check::hosts::check_each(self, hosts)
     }
 
+    /// Why a host of this link cannot have an address or prefix.
+    #[must_use]
+    pub fn misfit(&self, link: &Link, prefix: Prefix) -> Option<String> {
+        check::hosts::misfit(self, link, prefix)
+    }
+
     /// A host of the network file.
     #[must_use]
     pub fn host_named(&self, name: &str) -> Option<&Arc<Host>> {

@@ -48,7 +48,7 @@ pub const TABLE: &[Entry] = &[
     mend(
         "Client FQDN is not answered yet",
         "RFC 4704 §6; DN-02 to DN-04",
-        "The client sent option 39 and asked for it. Kea answers it. Leasehold serves no DNS names yet.",
+        "The client sent option 39 and asked for it. Kea answers it. Leasehold answers only a host with a name.",
         &["Solicit with a name, asking for it", "Request with a name, asking for it"],
     ),
     ours(

@@ -36,6 +36,11 @@ pub(super) fn names_another(cx: &Context<'_, '_>, lease: &IaLease<'_>, delegated
     decode(delegated, named).is_some_and(|named| Some(named) != excluded_of(cx, delegated))
 }
 
+/// Whether the client may have a prefix. One that does not ask for the option would use the excluded part (PD-08).
+pub(super) fn can_take(cx: &Context<'_, '_>, delegated: Prefix) -> bool {
+    delegated.is_address() || cx.message.oro.contains(opt::PD_EXCLUDE) || excluded_of(cx, delegated).is_none()
+}
+
 /// The part of a delegated prefix that stays with the delegating side, as the pool configures it.
 fn excluded_of(cx: &Context<'_, '_>, delegated: Prefix) -> Option<Prefix> {
     cx.topology.pool_of(delegated)?.exclude?.of(delegated)

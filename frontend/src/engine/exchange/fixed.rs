@@ -109,8 +109,9 @@ pub(super) fn is_up_to_date(leases: &Leases) -> bool {
 /// yet, one each, and the rest to the first IA.
 fn share_of(cx: &Context<'_, '_>, host: &Host, ia: &Ia<'_>) -> Prefixes {
     let ias = || cx.message.ias_of(ia.kind);
-    let fixed =
-        host.fixed.iter().copied().filter(|prefix| prefix.kind() == ia.kind && !cx.is_off_link(*prefix));
+    let fixed = host.fixed.iter().copied().filter(|prefix| {
+        prefix.kind() == ia.kind && !cx.is_off_link(*prefix) && super::exclude::can_take(cx, *prefix)
+    });
     let named_in = |prefix| ias().find(|ia| names(ia).any(|name| name == prefix)).map(|ia| ia.iaid);
     let named: SmallVec<[(Prefix, Option<u32>); 4]> =
         fixed.map(|prefix| (prefix, named_in(prefix))).collect();

@@ -42,9 +42,12 @@ pub(super) fn find(
         &[],
         duid,
     ];
-    let of_relay = relay.and_then(RelayChain::client_link_layer).unwrap_or_default();
+    // A DUID may hold the address of another interface, or of the machine from which this one was cloned.
+    if let Some(of_relay) = relay.and_then(RelayChain::client_link_layer) {
+        return Ok(hosts.find(said, &[of_relay]).cloned());
+    }
     let of_address = link_layer_in_address(relay.map_or(packet.source, RelayChain::client_address).octets());
-    Ok(hosts.find(said, &[of_relay, &of_address, &link_layer_in_duid(duid)]).cloned())
+    Ok(hosts.find(said, &[&of_address, &link_layer_in_duid(duid)]).cloned())
 }
 
 /// Hardware type and address; empty if there are none.
@@ -70,15 +73,13 @@ fn link_layer_in_address(address: [u8; 16]) -> LinkLayer {
     }
 }
 
-/// The data of the Client FQDN option for a host that has a name. Only a client that sent the option gets it. Many send it
-/// without listing it in their Option Request, so that is not asked for.
+/// The data of the Client FQDN option for a host that has a name. Only a client that sent the option and asked for it
+/// gets it (DN-02).
 pub(super) fn fqdn_option(cx: &Context<'_, '_>) -> Option<Vec<u8>> {
     let name = Some(&cx.host?.settings().hostname).filter(|name| !name.is_empty())?;
-    let sent = cx
-        .message
-        .options
-        .first(opt::CLIENT_FQDN)
-        .filter(|_| cx.message.kind != MessageKind::InformationRequest)?;
+    let sent = cx.message.options.first(opt::CLIENT_FQDN).filter(|_| {
+        cx.message.kind != MessageKind::InformationRequest && cx.message.oro.contains(opt::CLIENT_FQDN)
+    })?;
     let mut data = vec![if sent.first()? & FLAG_S == 0 { FLAG_N } else { FLAG_N | FLAG_O }];
     data.extend(encode_name(name).ok()?);
     if !name.contains('.') {

@@ -173,7 +173,7 @@ fn link_of<'n>(
 }
 
 /// Why a host of this link cannot have an address or prefix.
-fn misfit(network: &Network, link: &Link, prefix: Prefix) -> Option<String> {
+pub(in crate::network) fn misfit(network: &Network, link: &Link, prefix: Prefix) -> Option<String> {
     let special = [(0, 127), (0xfe80 << 112, 10), (0xff << 120, 8)];
     if special
         .into_iter()
@@ -189,6 +189,12 @@ fn misfit(network: &Network, link: &Link, prefix: Prefix) -> Option<String> {
             let leased = if prefix.is_address() { "prefixes" } else { "single addresses" };
             return Some(format!("overlaps with pool `{}`, which leases {leased}", pool.name));
         }
+        if pool.exclude.is_some() && pool.geometry.length_bits() != prefix.len_bits() {
+            return Some(format!(
+                "must have the length of pool `{}`, which excludes a part of each prefix",
+                pool.name
+            ));
+        }
         if pool.geometry.length_bits() > prefix.len_bits() + COVERED_BITS_MAX {
             return Some(format!(
                 "covers too many prefixes of pool `{}`: take it out of the pool",
@@ -197,7 +203,13 @@ fn misfit(network: &Network, link: &Link, prefix: Prefix) -> Option<String> {
         }
     }
     if !prefix.is_address() {
-        return None;
+        let at = network.link_at(prefix)?;
+        let excluded = network.pools_at(prefix).find_map(|pool| pool.exclude?.of(prefix));
+        let has =
+            |outer: Prefix, inner: Prefix| outer.overlaps(inner) && outer.len_bits() <= inner.len_bits();
+        let covered =
+            at.prefixes.iter().find(|p| has(prefix, **p) && !excluded.is_some_and(|part| has(part, **p)))?;
+        return Some(format!("covers {covered} of link `{}`, which cannot be delegated", at.name));
     }
     if link.prefixes.iter().any(|on_link| on_link.bits() == prefix.bits() && on_link.len_bits() < 127) {
         return Some("is the subnet-router anycast address of its link".to_owned());

@@ -6,7 +6,6 @@ use leasehold_proto::host::{Host, HostEvent};
 use leasehold_proto::network::{Network, NetworkError};
 use leasehold_proto::session::StoreEvent;
 use leasehold_proto::v1::{self, HostChange, HostResult};
-use leasehold_proto::words::Prefix;
 use prost::Message;
 use std::sync::Arc;
 
@@ -154,8 +153,8 @@ impl Machine {
         refuse(clashes)
     }
 
-    /// Refuses a network that takes away the link, the on-link prefix or a class of one of the store's hosts. This looks at
-    /// every host, so it is asked only before a network is proposed. A host that slips through is not served.
+    /// Refuses a network that takes away the link or a class of one of the store's hosts, or in which its addresses have no
+    /// place. This looks at every host, so it is asked only before a network is proposed.
     pub(in crate::machine) fn check_store_hosts(&self, new: &Network) -> Result<(), NetworkRefusal> {
         let Some(old) = &self.network else { return Ok(()) };
         let has_class = |name: &String| new.classes.iter().any(|class| class.name == *name);
@@ -163,7 +162,12 @@ impl Machine {
             .links
             .iter()
             .all(|link| new.link_named(&link.name).is_some_and(|new| new.prefixes == link.prefixes));
-        if keeps_links && old.classes.iter().all(|class| has_class(&class.name)) {
+        let places = |network: &Network| -> Vec<_> {
+            let link = |id| network.link(id).map(|link| link.name.clone());
+            network.pools.iter().map(|pool| (pool.geometry, pool.exclude, link(pool.link))).collect()
+        };
+        let keeps_places = keeps_links && old.links.len() == new.links.len() && places(old) == places(new);
+        if keeps_places && old.classes.iter().all(|class| has_class(&class.name)) {
             return Ok(());
         }
         let lacks = |host: &Host| {
@@ -172,8 +176,12 @@ impl Machine {
             }
             let name = Some(host.key.link()).filter(|name| !name.is_empty())?;
             let Some(link) = new.link_named(name) else { return Some(format!("link `{name}`")) };
-            let off: &Prefix = host.fixed.iter().find(|prefix| link.is_off_link(**prefix))?;
-            Some(format!("a prefix of link `{name}` for {off}"))
+            if let Some(off) = host.fixed.iter().find(|prefix| link.is_off_link(**prefix)) {
+                return Some(format!("a prefix of link `{name}` for {off}"));
+            }
+            host.fixed.iter().find_map(|prefix| {
+                Some(format!("a place for {prefix}, which now {}", new.misfit(link, *prefix)?))
+            })
         };
         refuse(self.hosts.values().filter_map(|host| {
             Some(format!(

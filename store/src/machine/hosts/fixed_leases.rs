@@ -1,4 +1,7 @@
 //! What sessions tell of fixed leases: promises, their ends, and claims of clients on a port.
+//!
+//! A host may have several DUIDs or IAIDs, and the record names the last. Its `acked_until` is the end of what the others
+//! were promised.
 
 use super::record::ReservationRecord;
 use crate::machine::Machine;
@@ -57,7 +60,7 @@ impl Machine {
             valid_until: update.valid_until.min(latest),
             preferred: update.preferred,
             valid: update.valid.min(record.shared.bounds.valid),
-            acked_until: ClusterTime::ZERO,
+            acked_until: update.ack_until.min(latest),
             client_last_contact: update.client_last_contact.min(self.time),
             epoch,
             version: self.applied,
@@ -69,6 +72,8 @@ impl Machine {
             // A late or shorter promise must not hide a longer one (R2).
             lease.valid_until = lease.valid_until.max(old.valid_until);
             lease.valid = lease.valid.max(old.valid);
+            let of_others = if old.binding == lease.binding { old.acked_until } else { old.valid_until };
+            lease.acked_until = lease.acked_until.max(of_others);
             lease.born = lease.born.max(old.born);
             lease.others_version = changed_by_others(old, epoch);
             if old.state == LeaseState::Active && old.binding == lease.binding && self.time < old.valid_until
@@ -97,6 +102,10 @@ impl Machine {
     ) -> Option<ReservationRecord> {
         let lease = Arc::make_mut(record.shared_mut().lease.as_mut()?);
         if lease.binding != update.binding || changed_by_others(lease, epoch) > update.base_version {
+            return None;
+        }
+        let others_over = self.fixed_lease_over(&Lease { valid_until: lease.acked_until, ..lease.clone() });
+        if state == LeaseState::Released && lease.acked_until > ClusterTime::ZERO && self.time < others_over {
             return None;
         }
         (lease.state, lease.state_since) = (state, self.time);
@@ -147,6 +156,9 @@ impl Machine {
     #[must_use]
     pub fn fixed_lease(&self, reservation: &Reservation) -> Option<Arc<Lease>> {
         let mut lease = reservation.lease.clone()?;
+        if lease.acked_until > ClusterTime::ZERO {
+            Arc::make_mut(&mut lease).acked_until = ClusterTime::ZERO;
+        }
         let over = self.fixed_lease_over(&lease);
         if lease.state == LeaseState::Active && over <= self.time {
             let lease = Arc::make_mut(&mut lease);

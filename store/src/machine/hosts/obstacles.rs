@@ -45,11 +45,12 @@ impl Machine {
         let prefix = record.shared.prefix;
         let begins = record.wait.as_ref().and_then(|wait| wait.taken_from_pools);
         let begins = begins.filter(|_| record.shared.host.is_some() && !is_off(Mechanism::ReservationBegins));
-        let others = begins.into_iter().flat_map(move |since| {
-            self.leases_of_pools(prefix)
-                .chain(self.owners_of_ranges(prefix, since))
-                .chain(self.ending_at(prefix))
-        });
+        let others = begins
+            .into_iter()
+            .flat_map(move |since| self.leases_of_pools(prefix).chain(self.owners_of_ranges(prefix, since)));
+        let waits =
+            record.wait.is_some() && record.shared.host.is_some() && !is_off(Mechanism::ReservationBegins);
+        let others = others.chain(waits.then(|| self.ending_at(prefix)).into_iter().flatten());
         let ends = record.shared.host.is_none().then(|| self.replaced_leases(prefix));
         self.fixed_promises(record).chain(others).chain(ends.into_iter().flatten())
     }

@@ -1,5 +1,6 @@
 //! R10: how a reservation begins, goes to another host, and ends. `obstacles` says when a wait is over.
 
+use super::obstacles::Obstacle;
 use super::record::{ReservationRecord, Wait};
 use crate::machine::Machine;
 use crate::machine::outcome::Applied;
@@ -98,8 +99,10 @@ impl Machine {
         let wait = record.wait.as_deref().filter(|_| record.shared.host.is_some())?;
         if self.obstacles(record).next().is_some() {
             // The client that has it anyway need not wait for itself, if it is the host.
-            let holder =
-                self.present_holder(&record.shared).filter(|_| record.shared.access == Access::Nobody)?;
+            if record.shared.access != Access::Nobody {
+                return None;
+            }
+            let holder = self.present_holder(&record.shared).or_else(|| self.holder_of_overlaps(record))?;
             let mut record = record.clone();
             record.allow(Access::Only(holder.clone()), self.applied);
             return Some(record);
@@ -116,6 +119,17 @@ impl Machine {
         let shared = record.shared_mut();
         shared.lease.take_if(|lease| lease.born < shared.since);
         Some(record)
+    }
+
+    /// The client whose longer or shorter prefixes are all that a reservation waits for.
+    fn holder_of_overlaps<'m>(&'m self, record: &'m ReservationRecord) -> Option<&'m Duid> {
+        let mut holders = self.obstacles(record).map(|(obstacle, _)| match obstacle {
+            Obstacle::Lease(lease) if lease.state == LeaseState::Active => Some(&lease.binding.duid),
+            Obstacle::Reservation(other) => self.present_holder(&self.reservations.get(&other)?.shared),
+            _ => None,
+        });
+        let first = holders.next()??;
+        holders.all(|holder| holder == Some(first)).then_some(first)
     }
 
     /// The one client that may have a promise of a reserved address.

@@ -160,6 +160,8 @@ fn a_link_layer_address_is_read_from_the_relay_or_from_the_duid() {
     }
     let offer = lab.send_relayed(&relayed("2001:db8:1::1", &[(79, mac)], solicit(OTHER_DUID))).unwrap();
     assert_eq!(offer.na().one(), prefix(OUTSIDE));
+    let clone = relayed("2001:db8:1::1", &[(79, &[0, 1, 2, 9, 9, 9, 9, 9])], solicit(DUID));
+    assert_ne!(lab.send_relayed(&clone).unwrap().na().one(), prefix(OUTSIDE));
 }
 
 #[test]
@@ -215,6 +217,8 @@ fn op_05_a_host_has_its_name_lifetimes_and_classes() {
         (&b"\x06\x02lp\x07example\0"[..], &b"CET"[..])
     );
     assert_eq!(offer.na().lifetimes_of(OUTSIDE), Some((900, 900)));
+    let unasked = Msg::solicit().opt(opt::CLIENT_FQDN, b"\x01\x01x").na(1, &[]);
+    assert_eq!(lab.send(unasked).unwrap().option(39), None);
 }
 
 #[test]

@@ -41,6 +41,10 @@ impl Untold {
             if let Some(earlier) = self.get(update.prefix, step) {
                 update.valid_until = update.valid_until.max(earlier.valid_until);
                 update.valid = update.valid.max(earlier.valid);
+                // What another DUID or IAID of the host was promised outlasts a Release by this one.
+                let is_same = earlier.binding == update.binding;
+                update.ack_until =
+                    update.ack_until.max(if is_same { earlier.ack_until } else { earlier.valid_until });
             }
         }
         self.0.insert((update.prefix, step), update);

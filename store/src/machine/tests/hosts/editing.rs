@@ -1,10 +1,13 @@
 //! What clashes between hosts, of the store and of the network file.
 
-use super::{INSIDE, OUTSIDE, host, serving};
+use super::{INSIDE, OUTSIDE, duid, host, serving};
 use crate::machine::tests::lab::network;
 use crate::machine::{Command, NetworkRefusal, Outcome};
-use leasehold_proto::host::Access::{Nobody, Open};
+use leasehold_proto::host::Access::{Nobody, Only, Open};
+use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
+use leasehold_proto::network::Network;
 use leasehold_proto::v1::{self, HostChange};
+use leasehold_proto::words::Prefix;
 
 #[test]
 fn r10_a_host_that_clashes_is_refused_with_the_name_of_the_other() {
@@ -40,4 +43,55 @@ fn r10_hosts_of_the_file_that_swap_addresses_wait_and_those_of_the_store_stay() 
     lab.configure(&network());
     lab.all_read([a, b]);
     assert_eq!([5, 6, OUTSIDE].map(|at| lab.access(at)), [None, None, Some(Open)]);
+}
+
+#[test]
+fn r10_a_fixed_prefix_covers_no_link_whichever_comes_first() {
+    let prefix = |text: &str| vec![text.parse::<Prefix>().unwrap().into()];
+    let router = |text| v1::Host {
+        fixed: prefix(text),
+        link: network().links[0].name.clone(),
+        ..host("router", 1, 0)
+    };
+    let (mut lab, ..) = serving(router("fd00:1::/48"));
+    let with_link = |text| {
+        let mut wire = network();
+        wire.links.push(v1::Link { name: "new".into(), prefixes: prefix(text), ..Default::default() });
+        wire
+    };
+    let refusal = format!(
+        "{:?}",
+        lab.machine.check_store_hosts(&Network::from_wire(&with_link("fd00:1::/64")).unwrap())
+    );
+    assert!(refusal.contains("host `router` of the store needs a place for fd00:1::/48"), "{refusal}");
+    lab.configure(&with_link("fd00:2::/64"));
+    assert!(lab.put(router("fd00:2::/48")).unwrap_err().contains("covers fd00:2::/64 of link `new`"));
+}
+
+#[test]
+fn r10_a_prefix_of_another_length_is_its_holders_at_once_and_others_wait_for_both() {
+    let [small, large]: [Prefix; 2] = ["fd00:1::/56", "fd00:1::/48"].map(|text| text.parse().unwrap());
+    let link = network().links[0].name.clone();
+    let router = |client, prefix: Prefix| v1::Host {
+        fixed: vec![prefix.into()],
+        link: link.clone(),
+        ..host("router", client, 0)
+    };
+    let (mut lab, a, b) = serving(host("printer", 9, OUTSIDE));
+    for (prefix, access) in [(small, Open), (large, Only(duid(1)))] {
+        lab.put(router(1, prefix)).unwrap();
+        let reservation = lab.machine.reservation(prefix).unwrap();
+        assert_eq!(reservation.access, access);
+        let promise = LeaseUpdate {
+            prefix,
+            base_version: reservation.since,
+            ..lab.fixed(UpdateKind::Promise, OUTSIDE, 1)
+        };
+        lab.tell_fixed(a, promise);
+        lab.pass(100);
+        lab.all_read([a, b]);
+    }
+    lab.put(router(2, small)).unwrap();
+    lab.all_read([a, b]);
+    assert_eq!(lab.waits(small), ["lease 607600", "fd00:1::/48 707600"]);
 }

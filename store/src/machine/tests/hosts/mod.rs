@@ -9,7 +9,7 @@ use super::lab::{Lab, VALID_SECS, address};
 use crate::machine::{Applied, Command, Obstacle, Outcome};
 use leasehold_proto::host::{Access, Reservation};
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::time::Lifetime;
+use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::v1::{self, HostChange};
 use leasehold_proto::words::{Duid, Epoch, PoolId, Prefix};
 
@@ -98,6 +98,7 @@ impl Lab {
             pool: PoolId(0),
             valid,
             valid_until,
+            ack_until: ClusterTime::ZERO,
             base_version,
             ..self.update(kind, address(at), client)
         }

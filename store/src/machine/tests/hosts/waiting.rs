@@ -189,3 +189,18 @@ fn r10_a_reservation_that_is_taken_back_waits_only_for_a_lease_that_was_replaced
     }
     assert_eq!(lab.changes_at(INSIDE, 67_060), None);
 }
+
+#[test]
+fn r10_a_release_does_not_end_what_another_duid_of_the_host_was_promised() {
+    let (mut lab, a, _) = serving(host("printer", 1, OUTSIDE));
+    lab.tell_now(a, Promise, OUTSIDE, 1);
+    for (secs, state) in [(0, LeaseState::Active), (700, LeaseState::Released)] {
+        for _ in 0..secs / 100 {
+            lab.pass(100);
+            lab.acknowledge(a);
+        }
+        lab.tell_now(a, Promise, OUTSIDE, 2);
+        lab.tell_now(a, Release, OUTSIDE, 2);
+        assert_eq!(lab.fixed_state(OUTSIDE), state);
+    }
+}
