@@ -77,6 +77,13 @@ impl Liveness {
         }
     }
 
+    /// A live frontend may be silent until this moment.
+    pub(super) fn excuse(&mut self, frontend: &FrontendId, until: LocalTime) {
+        if let Some(judgement) = self.judged.get_mut(frontend) {
+            judgement.until = until;
+        }
+    }
+
     /// Calls every frontend lost that was silent for too long.
     pub(super) fn turn(&mut self, now: LocalTime) {
         for judgement in self.judged.values_mut() {

@@ -135,8 +135,8 @@ pub struct Hub {
 /// Without a majority nothing is committed. Then frontends leave after 5 s, look for another leader, and come back to
 /// this one if there is none.
 const COMMITS_NOTHING: Duration = Duration::from_secs(4);
-/// How long such a frontend counts as live without a connection.
-const BACK_WITHIN: Duration = Duration::from_millis(300);
+/// How long such a frontend counts as live without a connection. It tries nodes that do not answer first.
+const BACK_WITHIN: Duration = Duration::from_secs(4);
 
 impl Hub {
     /// A hub of a node that does not lead.
@@ -235,7 +235,7 @@ impl Hub {
             && !self.has_newer(&connection.frontend, stream.epoch)
         {
             if looks_elsewhere {
-                self.liveness.expect(&connection.frontend, now + BACK_WITHIN);
+                self.liveness.excuse(&connection.frontend, now + BACK_WITHIN);
             } else {
                 self.liveness.lost(&connection.frontend);
             }

@@ -52,12 +52,19 @@ fn a_frontend_that_looks_for_a_leader_with_a_majority_is_expected_back() {
     }
     w.take(id(1));
     w.disconnect(id(2));
+    for _ in 0..6 {
+        w.pass(MS(500));
+        w.heartbeat(id(1), a);
+    }
     w.hello(id(3), "fe-b", Some((b, w.machine.applied())));
     w.pass(MS(400));
     assert_eq!(liveness_of(&w.take(id(1)), "fe-b"), [false; 0]);
     w.batch(id(3), b, 1, |_| {});
     w.disconnect(id(3));
-    w.pass(MS(400));
+    for _ in 0..9 {
+        w.pass(MS(500));
+        w.heartbeat(id(1), a);
+    }
     assert_eq!(liveness_of(&w.take(id(1)), "fe-b"), [false], "not for ever");
 }
 
