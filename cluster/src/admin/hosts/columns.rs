@@ -29,6 +29,9 @@ pub(super) const COLUMNS: [(&str, &str); 14] = [
     ("options", "options"),
 ];
 
+/// Words in the titles of columns whose addresses are not the host's.
+const OF_OTHERS: [&str; 8] = ["subnet", "network", "scope", "gateway", "router", "relay", "dns", "server"];
+
 /// The header is looked for in this many lines.
 const LINES_MAX: usize = 100;
 
@@ -104,17 +107,18 @@ impl Header {
         })
     }
 
-    /// The title of an unread column that holds an address or prefix in this row, if no column is read for that kind.
+    /// The title of an unread column that holds an address or prefix in this row which may be the host's.
     pub(super) fn unread_with_addresses(&self, row: &csv::StringRecord) -> Option<&str> {
-        let is_missed = |cell: &str| {
-            let first = cell.trim().split([' ', ',', ';', '\n']).next().unwrap_or_default();
-            let (address, key) =
-                first.split_once('/').map_or((first, "addresses"), |(address, _)| (address, "prefixes"));
-            !self.keys.contains(&Some(key))
-                && address.parse::<std::net::Ipv6Addr>().is_ok_and(|address| !address.is_unicast_link_local())
+        let is_address = |cell: &str| {
+            let first = cell.trim().split([' ', ',', ';', '\n', '/']).next().unwrap_or_default();
+            first.parse::<std::net::Ipv6Addr>().is_ok_and(|address| !address.is_unicast_link_local())
         };
-        let at = self.keys.iter().zip(row).position(|(key, cell)| key.is_none() && is_missed(cell))?;
-        Some(self.titles.get(at)?.trim())
+        let is_of_others = |title: &str| OF_OTHERS.iter().any(|word| plain(title).contains(word));
+        let unread = self.titles.iter().zip(row).zip(&self.keys).filter(|(_, key)| key.is_none());
+        unread
+            .map(|(column, _)| column)
+            .find(|(title, cell)| is_address(cell) && !is_of_others(title))
+            .map(|(title, _)| title.trim())
     }
 
     /// A warning for each column with a title that is not read.

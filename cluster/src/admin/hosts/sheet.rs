@@ -156,9 +156,12 @@ impl<'t> Sheet<'t> {
             );
         }
         // The host would replace one that has these addresses.
-        if let Some(title) = self.header.unread_with_addresses(record) {
+        if host.fixed.is_empty()
+            && let Some(title) = self.header.unread_with_addresses(record)
+        {
             return Err(format!(
-                "column `{title}` holds an IPv6 address and is not read: call it `addresses` or `prefixes`, or remove it"
+                "column `{title}` holds an IPv6 address and is not read: if that is the host's, call the column \
+                 `addresses` or `prefixes`; otherwise remove it"
             ));
         }
         if host.encoded_len() > HOST_OCTETS_MAX {

@@ -149,5 +149,9 @@ fn addresses_under_an_unknown_title_are_not_dropped() {
         hosts.is_empty() && refused[0].starts_with("2: column `Feste IP` holds an IPv6 address"),
         "{refused:?}"
     );
+    assert_eq!(read("mac,IP,Feste IPv6\n525400000001,,2001:db8::9\n").1.len(), 1);
+    let with_subnet =
+        "mac,address,Subnet\n525400000001,2001:db8::9,2001:db8::/64\n525400000002,,2001:db8::/64\n";
+    assert_eq!(read(with_subnet).0.len(), 2);
     assert_eq!(read("name,mac,address,gateway\na,525400000001,2001:db8::9,2001:db8::1\n").0.len(), 1);
 }
