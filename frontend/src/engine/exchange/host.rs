@@ -43,8 +43,8 @@ pub(super) fn find(
         duid,
     ];
     // A DUID may hold the address of another interface, or of the machine from which this one was cloned.
-    if let Some(of_relay) = relay.and_then(RelayChain::client_link_layer) {
-        return Ok(hosts.find(said, &[of_relay]).cloned());
+    if let Some(of_relay @ [high, low, _, ..]) = relay.and_then(RelayChain::client_link_layer) {
+        return Ok(hosts.find(said, &[of_relay, &link_layer([*high, *low], &of_relay[2..])]).cloned());
     }
     let of_address = link_layer_in_address(relay.map_or(packet.source, RelayChain::client_address).octets());
     Ok(hosts.find(said, &[&of_address, &link_layer_in_duid(duid)]).cloned())
@@ -53,12 +53,16 @@ pub(super) fn find(
 /// Hardware type and address; empty if there are none.
 type LinkLayer = SmallVec<[u8; 32]>;
 
+fn link_layer(kind: [u8; 2], address: &[u8]) -> LinkLayer {
+    // Some call Ethernet "IEEE 802".
+    let kind = if kind == [0, 6] { [0, 1] } else { kind };
+    kind.iter().chain(address).copied().collect()
+}
+
 fn link_layer_in_duid(duid: &[u8]) -> LinkLayer {
     match duid {
         [0, 1, high, low, _, _, _, _, address @ ..] | [0, 3, high, low, address @ ..] => {
-            // Some clients call Ethernet "IEEE 802".
-            let kind = if [*high, *low] == [0, 6] { [0, 1] } else { [*high, *low] };
-            kind.iter().chain(address).copied().collect()
+            link_layer([*high, *low], address)
         }
         _ => LinkLayer::new(),
     }

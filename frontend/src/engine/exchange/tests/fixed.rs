@@ -160,6 +160,10 @@ fn a_link_layer_address_is_read_from_the_relay_or_from_the_duid() {
     }
     let offer = lab.send_relayed(&relayed("2001:db8:1::1", &[(79, mac)], solicit(OTHER_DUID))).unwrap();
     assert_eq!(offer.na().one(), prefix(OUTSIDE));
+    for odd in [vec![0, 1], [&[0, 6], &mac[2..]].concat()] {
+        let offer = lab.send_relayed(&relayed("2001:db8:1::1", &[(79, &odd)], solicit(DUID))).unwrap();
+        assert_eq!(offer.na().one(), prefix(OUTSIDE));
+    }
     let clone = relayed("2001:db8:1::1", &[(79, &[0, 1, 2, 9, 9, 9, 9, 9])], solicit(DUID));
     assert_ne!(lab.send_relayed(&clone).unwrap().na().one(), prefix(OUTSIDE));
 }
