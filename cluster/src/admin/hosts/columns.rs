@@ -113,7 +113,9 @@ impl Header {
             let first = cell.trim().split([' ', ',', ';', '\n', '/']).next().unwrap_or_default();
             first.parse::<std::net::Ipv6Addr>().is_ok_and(|address| !address.is_unicast_link_local())
         };
-        let is_of_others = |title: &str| OF_OTHERS.iter().any(|word| plain(title).contains(word));
+        let reads_some = ["addresses", "prefixes"].iter().any(|key| self.keys.contains(&Some(key)));
+        let is_of_others =
+            |title: &str| reads_some && OF_OTHERS.iter().any(|word| plain(title).contains(word));
         let unread = self.titles.iter().zip(row).zip(&self.keys).filter(|(_, key)| key.is_none());
         unread
             .map(|(column, _)| column)

@@ -150,6 +150,7 @@ fn addresses_under_an_unknown_title_are_not_dropped() {
         "{refused:?}"
     );
     assert_eq!(read("mac,IP,Feste IPv6\n525400000001,,2001:db8::9\n").1.len(), 1);
+    assert_eq!(read("mac,Server IP\n525400000001,2001:db8::9\n").1.len(), 1);
     let with_subnet =
         "mac,address,Subnet\n525400000001,2001:db8::9,2001:db8::/64\n525400000002,,2001:db8::/64\n";
     assert_eq!(read(with_subnet).0.len(), 2);

@@ -17,9 +17,17 @@ pub(super) async fn ask(access: &StoreAccess, old: &Network, new: &Network) -> V
 }
 
 fn lines(old: &Network, new: &Network, sessions: &[v1::FrontendInfo], pools: &[v1::PoolInfo]) -> Vec<String> {
-    let open = sessions
-        .iter()
-        .filter(|s| s.current && s.live && !(s.draining || s.closed || s.ended || s.declared_down));
+    // The store sends such a frontend away, so it cannot be heard.
+    let before = old.to_wire();
+    let is_left_out = |name: &String| {
+        !before.relationships.iter().any(|r| r.primary == *name || r.secondary == *name)
+            && !before.auto.iter().any(|auto| auto.frontends.contains(name))
+    };
+    let open = sessions.iter().filter(|s| {
+        s.current
+            && (s.live || is_left_out(&s.name))
+            && !(s.draining || s.closed || s.ended || s.declared_down)
+    });
     let running: BTreeSet<&str> = open.map(|session| session.name.as_str()).collect();
     let mut active = BTreeMap::<&str, u64>::new();
     for pool in pools {
@@ -82,7 +90,7 @@ mod tests {
             let leases = vec![v1::StateCount { state: v1::LeaseState::Active.into(), count }];
             let pool = v1::PoolInfo { name: "p#0".into(), leases, ..Default::default() };
             lines(
-                &network("p", "auto.frontends = ['fe-b']"),
+                &network("p", "auto.frontends = ['fe-b', 'fa']"),
                 &network("q", servers),
                 &[session, crashed, drained],
                 &[pool],
