@@ -44,3 +44,26 @@ fn fo_113_apply_rollback_and_a_failing_apply_leave_no_client_unanswered() -> Res
     expect_clean("changes of the network", &outcome);
     Ok(())
 }
+
+#[test]
+fn r10_a_misspelt_frontend_that_is_rolled_back_does_not_count_as_crashed() -> Result<()> {
+    let (mut cluster, folder) = serving();
+    let profile = cluster.layout().profile_file();
+    let file = folder.path().join("misspelt.toml").display().to_string();
+    std::fs::write(&file, NETWORK.replace("fe-a", "fe-aa"))?;
+    let before = cluster.frontends()?.iter().find(|s| s.name == "fe-a").map(|s| s.epoch);
+    for (words, is_live) in [(["network", "apply", &file], false), (["network", "rollback", "1"], true)] {
+        let output = admin(&binary(), &profile, &words);
+        ensure!(output.status.success(), "{words:?}: {output:?}");
+        cluster.wait_until("fe-a to follow the network", Duration::from_secs(30), |cluster| {
+            let sessions = cluster.frontends().map_err(|error| error.to_string())?;
+            Ok((sessions.iter().any(|s| s.name == "fe-a" && s.live) == is_live).then_some(()))
+        })?;
+    }
+    let outcome = Run::start(newcomers(&cluster, 100, Duration::from_secs(2)))?.join()?;
+    expect_clean("after the rollback", &outcome);
+    let after: Vec<_> =
+        cluster.frontends()?.iter().filter(|s| s.name == "fe-a").map(|s| Some(s.epoch)).collect();
+    ensure!(after == [before], "fe-a had session {before:?}, and has {after:?}");
+    Ok(())
+}

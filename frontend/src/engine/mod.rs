@@ -240,9 +240,7 @@ impl Engine {
     /// Whether the configuration gives this frontend a part in any relationship. True while there is none.
     #[must_use]
     pub fn is_named(&self) -> bool {
-        let me = self.leases.frontend();
-        let network = self.leases.network();
-        network.is_none_or(|network| network.relationships.iter().any(|r| r.has_partner(me)))
+        self.leases.is_named()
     }
 
     /// The news of the last [`Engine::apply`], in order. The shell logs it, and reacts if the session or the

@@ -22,6 +22,8 @@ use std::time::Duration;
 /// After a session has told everything, a new one is expected within this time. After that the store counts as out of
 /// reach.
 const REOPEN_WITHIN: Duration = Duration::from_secs(2);
+/// A frontend without a relationship that the store still answers after this time is one of `[auto]`.
+const SENT_AWAY_WITHIN: Duration = Duration::from_secs(3);
 /// A superseded process takes its name back when its successor has ended this long ago. Why wait: another successor
 /// may start at once.
 const RETURN_AFTER: Duration = Duration::from_secs(10);
@@ -151,8 +153,11 @@ impl Session {
     }
 
     /// The store has answered a batch and did not extend the session.
-    pub(super) fn was_not_extended(&mut self) {
-        if self.life == Life::Current && !self.is_stopping() {
+    pub(super) fn was_not_extended(&mut self, now: LocalTime, is_named: bool) {
+        // A frontend that the network leaves out is sent away, and resumes this session if it is named again. If it began
+        // another one, the store would wait for this one as after a crash.
+        let may_resume = !is_named && now < *self.left_out_since.get_or_insert(now) + SENT_AWAY_WITHIN;
+        if !may_resume && self.life == Life::Current && !self.is_stopping() {
             self.life = Life::Over;
         }
     }
@@ -180,6 +185,13 @@ impl Leases {
         let is_in_reach =
             || self.connection.is_welcomed() || session.reopens.is_some_and(|until| now < until);
         !(session.is_stopping() || session.makes_way() && is_in_reach())
+    }
+
+    /// Whether the configuration gives this frontend a part in any relationship. True while there is none.
+    #[must_use]
+    pub fn is_named(&self) -> bool {
+        self.network()
+            .is_none_or(|network| network.relationships.iter().any(|r| r.has_partner(self.frontend())))
     }
 
     /// R6: from now on this session gives no new leases, and extends none that was created after log index `at`.

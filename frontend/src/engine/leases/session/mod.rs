@@ -42,6 +42,8 @@ pub(super) struct Session {
     /// Set once the session has told the store everything and the next connection is to open a new one. Nothing is
     /// promised before this time, since it would have to be told first.
     reopens: Option<LocalTime>,
+    /// Since when the store has not extended it, while it is in no relationship.
+    left_out_since: Option<LocalTime>,
     events: EventsRead,
     batches: Batches,
 }

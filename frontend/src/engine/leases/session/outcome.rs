@@ -43,8 +43,10 @@ impl Leases {
                 self.time.extended(from);
             }
         }
-        if !outcome.extended {
-            self.session.was_not_extended();
+        if outcome.extended {
+            self.session.left_out_since = None;
+        } else {
+            self.session.was_not_extended(now, self.is_named());
         }
         let mut refused: Vec<(Prefix, UpdateRefusal)> =
             outcome.refused.iter().map(|r| (r.prefix, r.refusal)).collect();
