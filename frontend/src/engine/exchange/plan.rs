@@ -17,6 +17,9 @@ use smallvec::SmallVec;
 /// have no prefix. Even if a million such clients asked once a minute, their answers would be a small part of what a
 /// frontend can give.
 const SOON: Lifetime = Lifetime::from_wire(60);
+/// Upper limit of T1 when a prefix replaces one of another length at the same address. Dhcpcd 9 takes the two for one, and has
+/// neither until it renews.
+const AFTER_RESIZE: Lifetime = Lifetime::from_wire(5);
 
 /// Upper limit of T1 for a client with an IA for which the pools have nothing left. Why half an hour: the operator may
 /// make the pool larger, and a site without a prefix should not wait for half a day to hear of it.
@@ -112,6 +115,12 @@ impl IaAnswer {
             outcome: IaOutcome::Listed,
             refusal: None,
         }
+    }
+
+    fn resizes(&self) -> bool {
+        let mut withdrawn = self.lines.iter().filter(|line| line.valid == Lifetime::ZERO);
+        withdrawn
+            .any(|old| self.lines.iter().any(|new| new.extended && new.prefix.bits() == old.prefix.bits()))
     }
 
     /// An IA with a status and nothing else (SV-215).
@@ -314,6 +323,7 @@ impl Plan {
         let has_none = |ia: &IaAnswer| ia.refusal == Some(NoLease::Dry) && !ia.has_live();
         let t1 = if self.ias.iter().any(has_none) { t1.min(LATER) } else { t1 };
         let t1 = if self.is_to_ask_soon { t1.min(SOON) } else { t1 };
+        let t1 = if self.ias.iter().any(IaAnswer::resizes) { t1.min(AFTER_RESIZE) } else { t1 };
         Timers { t1_secs: t1.to_wire(), t2_secs: t2.to_wire() }
     }
 }

@@ -255,3 +255,10 @@ fn r10_a_release_that_was_parked_is_answered_and_ends_no_fixed_lease() {
     assert!(lab.send(Msg::to_server(msg::RELEASE).na(1, &[OUTSIDE])).is_none());
     assert_eq!((lab.liveness("fe-a", false).len(), told(&lab)), (1, Vec::new()));
 }
+
+#[test]
+fn r10_a_client_whose_prefix_was_resized_renews_again_at_once() {
+    let mut lab = with(&host(DUID, &["fd00:1::/48"]));
+    assert_eq!(lab.send(Msg::renew().pd(2, &["fd00:1::/56"])).unwrap().pd().t1, 5);
+    assert!(lab.send(Msg::renew().xid([7, 7, 7]).pd(2, &["fd00:1::/48"])).unwrap().pd().t1 > 60);
+}
