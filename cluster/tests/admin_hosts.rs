@@ -64,7 +64,12 @@ fn hosts_are_added_imported_exported_and_removed() {
         assert_eq!(data(&format!("hosts {filter}"), 0)["hosts"].as_array().unwrap().len(), count);
     }
 
+    let router = "hosts add router --replace --mac 5254.0012.0001 --prefix fd00:1::";
+    run(&format!("{router}/56"), 0);
     cluster.kill("fe-a").unwrap();
+    run(&format!("{router}/48"), 0);
+    assert!(run("lease free fd00:1:: --i-made-sure", 5).1.contains("with its length"));
+    assert!(run("lease free fd00:1::/56 --i-made-sure", 0).0.contains("fd00:1::/56"));
     let (said, refused) = run("hosts remove printer nas", 5);
     assert!(said.contains("2001:db8::a stops being reserved") && said.contains("fe-a"), "{said}");
     assert!(refused.contains("stands in the network file"), "{refused}");

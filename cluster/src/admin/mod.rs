@@ -176,8 +176,8 @@ enum LeaseAction {
     /// the address may get two owners.
     Free {
         /// The address; a prefix may be written as it is listed.
-        #[arg(value_parser = parse_lease)]
-        address: Ipv6Addr,
+        #[arg(value_parser = parse_with_length)]
+        address: (Ipv6Addr, u32),
         /// Required: you have made sure that nobody uses the address.
         #[arg(long)]
         i_made_sure: bool,
@@ -290,6 +290,12 @@ fn security(command: &AdminCommand) -> Result<SecurityConfig, String> {
     }
 }
 
+/// An address, and the prefix length after it; 0 if there is none.
+fn parse_with_length(text: &str) -> Result<(Ipv6Addr, u32), String> {
+    let length = text.split_once('/').and_then(|(_, length)| length.trim().parse().ok());
+    Ok((parse_lease(text)?, length.unwrap_or(0)))
+}
+
 async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Failure> {
     overrides::need_confirmation(&command.action)?;
     let stale = command.stale;
@@ -314,7 +320,8 @@ async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Fai
             print(command, &views, |views| table::leases(views))
         }
         Action::Lease { action: Some(LeaseAction::Free { address, .. }), .. } => {
-            let request = v1::FreeLeaseRequest { address: address.octets().to_vec() };
+            let request =
+                v1::FreeLeaseRequest { address: address.0.octets().to_vec(), prefix_length: address.1 };
             let answer = access.call(async |mut store| store.free_lease(request.clone()).await).await?;
             print(command, &view::LeaseView::of(&answer), table::lease)
         }

@@ -6,7 +6,10 @@ use crate::exit::{ExitKind, Failure};
 /// Refuses an override without `--i-made-sure`, and says what to make sure of.
 pub(super) fn need_confirmation(action: &Action) -> Result<(), Failure> {
     let risk = match action {
-        Action::Lease { action: Some(LeaseAction::Free { address, i_made_sure: false }), .. } => format!(
+        Action::Lease {
+            action: Some(LeaseAction::Free { address: (address, _), i_made_sure: false }),
+            ..
+        } => format!(
             "If a client still uses {address}, the address may get two owners. Make sure that nobody uses it"
         ),
         Action::Frontend(

@@ -77,7 +77,8 @@ async fn a_fixed_lease_is_listed_found_counted_and_freed_in_place_of_the_record_
     let found =
         admin.find_lease(v1::FindLeaseRequest { address: address.clone(), stale: false }).await.unwrap();
     assert!(found.into_inner().fixed);
-    let freed = admin.free_lease(v1::FreeLeaseRequest { address }).await.unwrap().into_inner();
+    let freed =
+        admin.free_lease(v1::FreeLeaseRequest { address, prefix_length: 0 }).await.unwrap().into_inner();
     assert_eq!((freed.host.as_str(), freed.lease.unwrap().state()), ("holder", v1::LeaseState::Released));
     let active = v1::ListLeasesRequest { state: v1::LeaseState::Active.into(), ..Default::default() };
     assert_eq!(listed(active).await, ["pool"]);

@@ -71,7 +71,7 @@ impl WaitView {
             None => (self.reserved.clone(), "stops being reserved"),
         };
         if self.served {
-            return format!("{subject} is served already: the host had it before, and keeps it");
+            return format!("{subject} is served already: it waits only for the host's own earlier lease");
         }
         let when = match longest(self.waits_for.iter().filter(|obstacle| !obstacle.heard)) {
             Some(0) => "within moments".to_owned(),

@@ -5,7 +5,7 @@
 //! machine decides what follows from a declaration.
 
 use super::super::replica::{Replica, lock};
-use super::{AdminService, reservations, view, words};
+use super::{AdminService, view, words};
 use crate::machine::{Command, ConflictKind, Outcome};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::v1;
@@ -88,7 +88,7 @@ impl AdminService {
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         self.lead(words::no_quorum).await?;
         self.need_present_release()?;
-        let covering = to_free(&lock(&self.replica), address);
+        let covering = to_free(&lock(&self.replica), address, request.prefix_length)?;
         let nothing = || {
             let address = std::net::Ipv6Addr::from_bits(address);
             Status::not_found(format!("{address} is not leased: there is nothing to free"))
@@ -183,17 +183,31 @@ impl AdminService {
 }
 
 /// What `lease free` means by an address: a lease, or a reservation of which only a lost frontend may know a lease.
-fn to_free(replica: &Replica, address: u128) -> Option<(Prefix, v1::LeaseInfo)> {
+fn to_free(replica: &Replica, address: u128, length: u32) -> Result<Option<(Prefix, v1::LeaseInfo)>, Status> {
     let machine = &replica.machine;
-    if let Some(lease) =
-        reservations::lease_covering(machine, address).filter(|l| l.state != LeaseState::Free)
-    {
-        return Some((lease.prefix, view::lease(replica, &lease)));
+    let of_pool = machine.lease_covering(address).filter(|lease| lease.state != LeaseState::Free);
+    let mut all: BTreeSet<Prefix> =
+        machine.reservations_at(Prefix::address(address)).map(|r| r.prefix).collect();
+    if all.is_empty() {
+        return Ok(of_pool.map(|lease| (lease.prefix, view::lease(replica, lease))));
     }
-    // Of two that overlap, one ends and holds the other back.
-    let reservation = machine.reservations_at(Prefix::address(address)).min_by_key(|r| r.host.is_some())?;
-    let cluster_time_ms = replica.time().as_millis();
-    Some((reservation.prefix, v1::LeaseInfo { fixed: true, cluster_time_ms, ..Default::default() }))
+    // After a prefix was made longer or shorter, one of the two is in use.
+    all.extend(of_pool.map(|lease| lease.prefix));
+    let mut meant = all.iter().filter(|prefix| length == 0 || u32::from(prefix.len_bits()) == length);
+    let (Some(&prefix), None) = (meant.next(), meant.next()) else {
+        let all = all.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
+        return Err(Status::invalid_argument(format!(
+            "this address lies in {all}: write what is to be freed with its length"
+        )));
+    };
+    let fixed = machine.reservation(prefix).and_then(|reservation| machine.fixed_lease(reservation));
+    let info = match fixed.as_ref().or(of_pool.filter(|lease| lease.prefix == prefix)) {
+        Some(lease) => view::lease(replica, lease),
+        None => {
+            v1::LeaseInfo { fixed: true, cluster_time_ms: replica.time().as_millis(), ..Default::default() }
+        }
+    };
+    Ok(Some((prefix, info)))
 }
 
 /// Checks that a frontend is configured, or had a session.
