@@ -5,7 +5,7 @@ use crate::machine::tests::lab::network;
 use crate::machine::{Command, NetworkRefusal, Outcome};
 use leasehold_proto::host::Access::{Nobody, Only, Open};
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
-use leasehold_proto::network::Network;
+use leasehold_proto::network::fill_defaults;
 use leasehold_proto::v1::{self, HostChange};
 use leasehold_proto::words::Prefix;
 
@@ -57,12 +57,10 @@ fn r10_a_fixed_prefix_covers_no_link_whichever_comes_first() {
     let with_link = |text| {
         let mut wire = network();
         wire.links.push(v1::Link { name: "new".into(), prefixes: prefix(text), ..Default::default() });
+        fill_defaults(&mut wire);
         wire
     };
-    let refusal = format!(
-        "{:?}",
-        lab.machine.check_store_hosts(&Network::from_wire(&with_link("fd00:1::/64")).unwrap())
-    );
+    let refusal = format!("{:?}", lab.machine.check_network(&with_link("fd00:1::/64")));
     assert!(refusal.contains("host `router` of the store needs a place for fd00:1::/48"), "{refusal}");
     lab.configure(&with_link("fd00:2::/64"));
     assert!(lab.put(router("fd00:2::/48")).unwrap_err().contains("covers fd00:2::/64 of link `new`"));
