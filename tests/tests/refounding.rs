@@ -44,8 +44,11 @@ fn fo_907_known_clients_go_on_and_a_large_pool_serves_new_ones_at_once() {
     let state = folder.path().join("state.export");
     export(&cluster, "store-2", &state);
     let _nodes = NODES.map(|node| found(&cluster, node, &state));
-    cluster.leader().unwrap();
-    assert_eq!(cluster.status().unwrap().incarnation, 2);
+    // A node leads a moment before it has founded the cluster.
+    let is_founded = |cluster: &mut LocalCluster| {
+        Ok((cluster.status().map_err(|error| error.to_string())?.incarnation == 2).then_some(()))
+    };
+    cluster.wait_until("the second incarnation", Duration::from_secs(30), is_founded).unwrap();
     cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
     let after = active(&mut cluster);
     assert!(before.iter().all(|(prefix, duid)| after.get(prefix) == Some(duid)), "a lease is lost");
