@@ -124,7 +124,7 @@ impl World {
         // The present configuration of the frontend, or one that it had when it computed the Reply.
         let networks = front.networks_before.iter().chain(front.engine.network());
         let fits = |p: &&Pool| p.kind == kind && p.range_of(prefix).is_some();
-        let pools: Vec<&Pool> = networks.filter_map(|n| n.pools.iter().find(fits)).collect();
+        let pools: Vec<&Pool> = networks.clone().filter_map(|n| n.pools.iter().find(fits)).collect();
         // A Reply that waited for its commit may have been computed earlier by this time.
         let held = |p: &Pool| Duration::from_millis(u64::from(p.commit_wait_ms));
         let promised = |p: &&Pool| acknowledged.saturating_add(p.mclt.span()).min(p.valid.span()) + held(p);
@@ -132,7 +132,9 @@ impl World {
         // If a clock stood still for a moment, it is behind until the store answers again. The guard covers that.
         let slack = front.behind;
         let lead = lead.map(|l| l.saturating_add(slack));
-        let left = left.saturating_add(slack);
+        // What is left of one lease waits too, for the commit of another one in the same Reply.
+        let waited = networks.flat_map(|n| &n.pools).map(held).max().filter(|_| record.is_some());
+        let left = left.saturating_add(slack + waited.unwrap_or_default());
         match lead {
             None if valid > left => Some(format!("leases {prefix}, which is in no pool of that kind")),
             Some(lead) if valid > lead.max(left) => Some(format!(
