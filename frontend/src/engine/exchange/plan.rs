@@ -119,8 +119,11 @@ impl IaAnswer {
 
     fn resizes(&self) -> bool {
         let mut withdrawn = self.lines.iter().filter(|line| line.valid == Lifetime::ZERO);
-        withdrawn
-            .any(|old| self.lines.iter().any(|new| new.extended && new.prefix.bits() == old.prefix.bits()))
+        withdrawn.any(|old| {
+            self.lines
+                .iter()
+                .any(|new| new.extended && new.prefix.bits() == old.prefix.bits() && new.prefix != old.prefix)
+        })
     }
 
     /// An IA with a status and nothing else (SV-215).
