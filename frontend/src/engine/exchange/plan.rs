@@ -118,12 +118,12 @@ impl IaAnswer {
     }
 
     fn resizes(&self) -> bool {
-        let mut withdrawn = self.lines.iter().filter(|line| line.valid == Lifetime::ZERO);
-        withdrawn.any(|old| {
-            self.lines
-                .iter()
-                .any(|new| new.extended && new.prefix.bits() == old.prefix.bits() && new.prefix != old.prefix)
-        })
+        let replaces = |new: &Line, old: &Line| {
+            old.prefix.bits() == new.prefix.bits() && old.prefix != new.prefix && old.valid == Lifetime::ZERO
+        };
+        // Few lines are extended, however many a client names.
+        let mut extended = self.lines.iter().filter(|line| line.extended);
+        self.kind == IaKind::Pd && extended.any(|new| self.lines.iter().any(|old| replaces(new, old)))
     }
 
     /// An IA with a status and nothing else (SV-215).
