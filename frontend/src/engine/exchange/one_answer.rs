@@ -41,7 +41,7 @@ impl<S: ReplySink> Desk<'_, S> {
             }
         }
         let asked_for = message.ias.iter().flat_map(|ia| ia.leases()).filter_map(|lease| named(&lease));
-        // Either partner gives a fixed lease, whoever owns its range.
+        // Both partners may give a fixed lease, so the owner of its range does not matter.
         let asked_for = asked_for.filter(|prefix| !self.leases.is_reserved(*prefix));
         // Free leases do not count. Only one of the partners may know who had them last, and both must decide alike.
         let is_held =

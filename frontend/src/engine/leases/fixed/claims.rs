@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// The most claims that are remembered. A client whose claim is not is answered when it sends again.
 const CLAIMS_MAX: usize = 4096;
-/// A parked message waits no longer than this.
+/// The longest time that a message stays parked.
 const AWAITED_FOR: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
