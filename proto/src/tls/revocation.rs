@@ -100,15 +100,19 @@ impl ClientCertVerifier for EachList {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let mut verified = None;
+        let mut verified = Err(Error::InvalidCertificate(CertificateError::UnknownRevocationStatus));
         for list in std::iter::once(&self.first).chain(&self.others) {
             match list.verify_client_cert(end_entity, intermediates, now) {
-                Ok(good) => verified = Some(good),
+                Ok(good) => verified = Ok(good),
+                // If two trusted authorities have one name, the library says this of the other one's list too.
+                Err(error @ Error::InvalidCertificate(CertificateError::BadSignature)) => {
+                    verified = verified.or(Err(error))
+                }
                 Err(error) if is_of_another(&error) => {}
                 Err(error) => return Err(error),
             }
         }
-        verified.ok_or(Error::InvalidCertificate(CertificateError::UnknownRevocationStatus))
+        verified
     }
 
     signatures_by!(first);

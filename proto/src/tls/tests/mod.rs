@@ -183,6 +183,30 @@ async fn fo_301_fo_303_a_revoked_certificate_is_refused_though_the_list_is_stale
 }
 
 #[tokio::test]
+async fn fo_301_two_trusted_authorities_of_one_name_each_revoke_their_own() {
+    let mut authorities = [Authority::new(), Authority::new()];
+    let store = authorities[0].issue("berlin", Role::Store, "store-1").files;
+    let admins = authorities.each_mut().map(|authority| {
+        let [good, revoked] = ["good", "revoked"].map(|name| authority.issue("berlin", Role::Admin, name));
+        authority.revoke(revoked.serial);
+        (good.files, revoked.files)
+    });
+    for name in ["ca.pem", "crl.pem"] {
+        let paths = authorities.each_ref().map(|authority| authority.path().join(name));
+        let both = paths.each_ref().map(|path| std::fs::read(path).unwrap()).concat();
+        for path in paths {
+            std::fs::write(path, &both).unwrap();
+        }
+    }
+    let server = serve(&Security::open(store).unwrap(), ConnectionLimits::default()).await;
+    for (good, revoked) in admins {
+        call(&dial(&server, &good, berlin())).await.unwrap();
+        let status = call(&dial(&server, &revoked, berlin())).await.unwrap_err();
+        assert!(status.message().contains("revoked"), "{status}");
+    }
+}
+
+#[tokio::test]
 async fn fo_301_a_revoked_server_is_refused_by_the_client() {
     let mut authority = Authority::new();
     let store = authority.issue("berlin", Role::Store, "store-1");
