@@ -73,6 +73,12 @@ impl Network {
         self.links.get(*at).filter(|_| on_link.overlaps(prefix))
     }
 
+    /// The on-link prefixes that lie in a prefix, each with its link.
+    pub(super) fn on_link_in(&self, prefix: Prefix) -> impl Iterator<Item = (Prefix, &Link)> {
+        let inside = self.positions.on_link.range(prefix..=Prefix::address(prefix.last_bits()));
+        inside.filter_map(|(on_link, at)| Some((*on_link, self.links.get(*at)?)))
+    }
+
     /// The pools that overlap with an address or prefix.
     pub fn pools_at(&self, prefix: Prefix) -> impl Iterator<Item = &Pool> {
         let before_end = self.positions.pool_starts.range(..=prefix.last_bits()).rev();

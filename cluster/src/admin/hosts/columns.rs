@@ -30,7 +30,10 @@ pub(super) const COLUMNS: [(&str, &str); 14] = [
 ];
 
 /// Words in the titles of columns whose addresses are not the host's.
-const OF_OTHERS: [&str; 8] = ["subnet", "network", "scope", "gateway", "router", "relay", "dns", "server"];
+const OF_OTHERS: [&str; 9] =
+    ["subnet", "network", "scope", "gateway", "router", "relay", "dns", "nameserver", "dhcpserver"];
+/// Words that make them the host's all the same, as in `Routed subnet`.
+const OF_THE_HOST: [&str; 6] = ["routed", "delegated", "fixed", "static", "reserved", "assigned"];
 
 /// The header is looked for in this many lines.
 const LINES_MAX: usize = 100;
@@ -114,8 +117,8 @@ impl Header {
             first.parse::<std::net::Ipv6Addr>().is_ok_and(|address| !address.is_unicast_link_local())
         };
         let reads_some = ["addresses", "prefixes"].iter().any(|key| self.keys.contains(&Some(key)));
-        let is_of_others =
-            |title: &str| reads_some && OF_OTHERS.iter().any(|word| plain(title).contains(word));
+        let has = |title: &str, words: &[&str]| words.iter().any(|word| plain(title).contains(word));
+        let is_of_others = |title: &str| reads_some && has(title, &OF_OTHERS) && !has(title, &OF_THE_HOST);
         let unread = self.titles.iter().zip(row).zip(&self.keys).filter(|(_, key)| key.is_none());
         unread
             .map(|(column, _)| column)

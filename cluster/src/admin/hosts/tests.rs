@@ -149,7 +149,9 @@ fn addresses_under_an_unknown_title_are_not_dropped() {
         hosts.is_empty() && refused[0].starts_with("2: column `Feste IP` holds an IPv6 address"),
         "{refused:?}"
     );
-    assert_eq!(read("mac,IP,Feste IPv6\n525400000001,,2001:db8::9\n").1.len(), 1);
+    for title in ["Feste IPv6", "Server IP", "Routed subnet"] {
+        assert_eq!(read(&format!("mac,IP,{title}\n525400000001,,2001:db8::9\n")).1.len(), 1, "{title}");
+    }
     assert_eq!(read("mac,Server IP\n525400000001,2001:db8::9\n").1.len(), 1);
     let with_subnet =
         "mac,address,Subnet\n525400000001,2001:db8::9,2001:db8::/64\n525400000002,,2001:db8::/64\n";

@@ -101,7 +101,7 @@ impl ObstacleView {
             "lease" => format!("the lease of client {who} to end"),
             "frontend" if self.heard => format!("frontend {who} to acknowledge it"),
             "frontend" => {
-                format!("frontend {who}, which is silent or has crashed, and may have given it out")
+                format!("frontend {who}, which is silent or crashed earlier, and may have given it out")
             }
             "reservation" => format!("the reservation of {who} to end"),
             "restore" => "promises from before the restore to end".to_owned(),

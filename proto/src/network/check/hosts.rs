@@ -203,12 +203,10 @@ pub(in crate::network) fn misfit(network: &Network, link: &Link, prefix: Prefix)
         }
     }
     if !prefix.is_address() {
-        let at = network.link_at(prefix)?;
         let excluded = network.pools_at(prefix).find_map(|pool| pool.exclude?.of(prefix));
-        let has =
-            |outer: Prefix, inner: Prefix| outer.overlaps(inner) && outer.len_bits() <= inner.len_bits();
-        let covered =
-            at.prefixes.iter().find(|p| has(prefix, **p) && !excluded.is_some_and(|part| has(part, **p)))?;
+        let (covered, at) = network
+            .on_link_in(prefix)
+            .find(|(on_link, _)| !excluded.is_some_and(|part| part.contains(*on_link)))?;
         return Some(format!("covers {covered} of link `{}`, which cannot be delegated", at.name));
     }
     if link.prefixes.iter().any(|on_link| on_link.bits() == prefix.bits() && on_link.len_bits() < 127) {

@@ -60,7 +60,9 @@ impl Machine {
         match self.hosts.named(name) {
             Some(old) if *old == host => return Ok(HostChange::Unchanged),
             Some(_) if !replace => {
-                return Err(format!("there is a host `{name}` already: replace it, or choose another name"));
+                return Err(format!(
+                    "there is a host `{name}` already: replace it (--replace), or choose another name"
+                ));
             }
             None if network.host_named(name).is_some() => return Err(in_file(name)),
             None if self.hosts.len() >= HOSTS_MAX => {

@@ -17,7 +17,10 @@ fn r10_a_host_that_clashes_is_refused_with_the_name_of_the_other() {
         (host("new", 1, 5), "host `printer` of the store is the same client: merge the two"),
         (host("new", 3, INSIDE), "is reserved for host `camera` of the network file already"),
         (host("camera", 3, 5), "host `camera` stands in the network file: change it there"),
-        (host("printer", 3, 5), "there is a host `printer` already: replace it, or choose another name"),
+        (
+            host("printer", 3, 5),
+            "there is a host `printer` already: replace it (--replace), or choose another name",
+        ),
     ] {
         let refusal = lab.edit(Command::PutHosts { hosts: vec![new], replace: false }).unwrap_err();
         assert!(refusal.ends_with(why), "{refusal}");
@@ -92,4 +95,27 @@ fn r10_a_prefix_of_another_length_is_its_holders_at_once_and_others_wait_for_bot
     lab.put(router(2, small)).unwrap();
     lab.all_read([a, b]);
     assert_eq!(lab.waits(small), ["lease 607600", "fd00:1::/48 707600"]);
+}
+
+#[test]
+fn pd_08_a_fixed_prefix_in_a_pool_that_excludes_a_part_has_its_length_and_may_cover_its_uplink() {
+    let prefix = |text: &str| text.parse::<Prefix>().unwrap();
+    let mut wire = network();
+    wire.links[0].prefixes.push(prefix("fd00:1::/64").into());
+    wire.pools.push(v1::Pool {
+        name: "prefixes".into(),
+        kind: v1::IaKind::Pd.into(),
+        first: prefix("fd00:1::/56").bits().to_be_bytes().to_vec(),
+        last: prefix("fd00:1:0:ff00::/56").bits().to_be_bytes().to_vec(),
+        length_bits: 56,
+        exclude: Some(v1::PrefixExclude { length_bits: 64, subnet: 0 }),
+        ..wire.pools[0].clone()
+    });
+    wire.relationships[0].pools.push("prefixes".into());
+    let (mut lab, ..) = serving(host("printer", 9, OUTSIDE));
+    lab.configure(&wire);
+    let router =
+        |text| v1::Host { fixed: vec![prefix(text).into()], link: "lan".into(), ..host("router", 1, 0) };
+    assert!(lab.put(router("fd00:1::/52")).unwrap_err().contains("must have the length of pool `prefixes`"));
+    assert_eq!(lab.put(router("fd00:1::/56")), Ok(HostChange::Added));
 }
