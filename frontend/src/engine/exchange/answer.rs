@@ -14,7 +14,9 @@ use super::parked::Waiting;
 use super::plan::{IaAnswer, Plan};
 use super::second_best::{may_change_server, served};
 use super::turn::other_servers;
-use super::{confirm, decline, legacy, rebind, register, release, renew, reply, request, solicit, traced};
+use super::{
+    confirm, decline, fixed, legacy, rebind, register, release, renew, reply, request, solicit, traced,
+};
 use crate::codec::wire::opt;
 use crate::codec::{Discard, MessageKind, TemporaryIa};
 use crate::engine::leases::{Leases, NoLease};
@@ -315,6 +317,7 @@ fn pools_with_leases(cx: &Context<'_, '_>, leases: &Leases, plan: &Plan) -> Smal
     }
     let live = plan.ias.iter().flat_map(|ia| &ia.lines).filter(|line| line.valid > Lifetime::ZERO);
     live.filter_map(|line| leases.pool_of(line.prefix)).for_each(|pool| add(pool.id));
+    fixed::pools(cx, leases, plan).for_each(&mut add);
     // For an IA that is answered, the answer lists its leases.
     let is_answered =
         |binding: &BindingKey| plan.ias.iter().any(|ia| (ia.kind, ia.iaid) == (binding.kind, binding.iaid.0));

@@ -3,12 +3,13 @@
 
 use super::context::{Context, Prefixes, all_named, names};
 use super::giving::{extended, known_leases, leave_alone};
-use super::plan::IaAnswer;
+use super::plan::{IaAnswer, Plan};
+use super::rebind::{is_left_to_others, is_others};
 use crate::codec::{Discard, Ia, MessageKind};
 use crate::engine::leases::{Leases, NoFixed};
 use leasehold_proto::host::Host;
 use leasehold_proto::lease::UpdateKind;
-use leasehold_proto::words::Prefix;
+use leasehold_proto::words::{PoolId, Prefix};
 use smallvec::SmallVec;
 use std::time::Duration;
 
@@ -41,6 +42,10 @@ fn answer_host(
     giving: Giving,
 ) -> Option<IaAnswer> {
     let (ia_ref, listed) = (cx.ia_ref(ia), all_named(ia));
+    let rebinds = cx.message.kind == MessageKind::Rebind;
+    if rebinds && is_left_to_others(cx, leases, &listed) {
+        return None;
+    }
     let mut answer = IaAnswer::to(ia);
     let renews = matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind);
     let mut silence = None;
@@ -87,6 +92,8 @@ fn answer_host(
         }
         let is_known = |prefix: &Prefix| is_up_to_date(leases) || leases.has_record_of(ia_ref, *prefix);
         let others = listed.into_iter().filter(|prefix| !host.fixed.contains(prefix));
+        // A Rebind does not say that this server gave them (SV-344).
+        let others = others.filter(|prefix| !rebinds || !is_others(cx, leases, *prefix));
         others.filter(is_known).for_each(|prefix| answer.withdraw(prefix));
     }
     Some(answer)
@@ -122,6 +129,25 @@ fn share_of(cx: &Context<'_, '_>, host: &Host, ia: &Ia<'_>) -> Prefixes {
         .filter(|(_, by)| by.or_else(|| without.next()).or(first) == Some(ia.iaid))
         .map(|(prefix, _)| *prefix)
         .collect()
+}
+
+/// The pools in which the fixed leases of a host lie, of whichever relationship they are. If a message has no IA of their
+/// kind, those count that are open to this client.
+pub(super) fn pools<'a>(
+    cx: &'a Context<'_, '_>,
+    leases: &'a Leases,
+    plan: &'a Plan,
+) -> impl Iterator<Item = PoolId> + 'a {
+    let (duid, network) = (cx.duid, cx.topology.network());
+    let is_held = move |prefix: &&Prefix| {
+        let mut ias = plan.ias.iter().filter(|ia| ia.kind == prefix.kind()).peekable();
+        match ias.peek() {
+            Some(_) => ias.flat_map(|ia| &ia.lines).any(|line| line.extended && line.prefix == **prefix),
+            None => leases.is_open_to(**prefix, duid),
+        }
+    };
+    let fixed = cx.host.into_iter().flat_map(|host| &host.fixed).filter(is_held);
+    fixed.filter_map(move |prefix| Some(network.pools_at(*prefix).next()?.id))
 }
 
 /// Ends the fixed leases that a Release or Decline names in an IA. Returns whether there were any.

@@ -18,6 +18,7 @@ use super::plan::Plan;
 use super::renew::{NotFound, RenewPolicy, WhenUnknown, extend_all};
 use crate::codec::Discard;
 use crate::engine::leases::Leases;
+use leasehold_proto::words::Prefix;
 
 /// Plans the answer to a Rebind.
 pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, Discard> {
@@ -42,8 +43,23 @@ fn policy(cx: &Context<'_, '_>, leases: &Leases) -> RenewPolicy {
 /// Whether the client names a lease that fits the link but is not from this service. NoBinding would make the client
 /// leave the server that gave it this lease.
 fn names_others_lease(cx: &Context<'_, '_>, leases: &Leases) -> bool {
-    let mut named = cx.message.ias.iter().flat_map(names);
-    named.any(|prefix| {
-        !cx.is_off_link(prefix) && cx.topology.pool_of(prefix).is_none() && leases.holder_of(prefix).is_none()
-    })
+    cx.message.ias.iter().flat_map(names).any(|prefix| is_others(cx, leases, prefix))
+}
+
+/// Whether a lease fits the link but is not from this service.
+pub(super) fn is_others(cx: &Context<'_, '_>, leases: &Leases, prefix: Prefix) -> bool {
+    !cx.is_off_link(prefix)
+        && cx.topology.pool_of(prefix).is_none()
+        && leases.holder_of(prefix).is_none()
+        && !leases.is_reserved(prefix)
+}
+
+/// Whether an IA of a host is left to the other servers of the link, as that of any client would be. `listed`: what it names.
+pub(super) fn is_left_to_others(cx: &Context<'_, '_>, leases: &Leases, listed: &[Prefix]) -> bool {
+    cx.link.other_servers
+        && if listed.is_empty() {
+            !cx.link.rapid_commit && names_others_lease(cx, leases)
+        } else {
+            listed.iter().all(|prefix| is_others(cx, leases, *prefix))
+        }
 }

@@ -16,13 +16,13 @@ const OUTSIDE: &str = "2001:db8:1::5";
 const INSIDE: &str = "2001:db8:1::1005";
 const AUTONOMY_MS: u64 = 100_000;
 
-fn host(duid: &[u8], fixed: &[&str]) -> v1::Host {
+pub(super) fn host(duid: &[u8], fixed: &[&str]) -> v1::Host {
     let fixed = fixed.iter().map(|text| prefix(text).into()).collect();
     v1::Host { name: "printer".into(), link: "lan".into(), duid: duid.to_vec(), fixed, ..Default::default() }
 }
 
 /// The store tells of a host and its reservations.
-fn reserve(lab: &mut Lab, host: &v1::Host, access: &Access) -> Vec<Answered> {
+pub(super) fn reserve(lab: &mut Lab, host: &v1::Host, access: &Access) -> Vec<Answered> {
     let host: Arc<leasehold_proto::host::Host> = Arc::new(host.try_into().unwrap());
     lab.event(StoreEvent::Host(HostEvent::Host(Arc::clone(&host))));
     let bounds = FixedBounds::from_wire(AUTONOMY_MS, 4000);

@@ -13,6 +13,7 @@ mod commit_wait;
 mod confirm_information;
 mod corners;
 mod fixed;
+mod fixed_among_servers;
 mod forgetful;
 mod heirs;
 mod hostile;

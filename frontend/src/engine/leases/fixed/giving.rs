@@ -30,6 +30,15 @@ pub enum NoFixed {
 }
 
 impl Leases {
+    /// Whether a reservation has begun for this client of its host.
+    pub(in crate::engine) fn is_open_to(&self, prefix: Prefix, duid: &[u8]) -> bool {
+        self.records.reservations.get(prefix).is_some_and(|reservation| match &reservation.access {
+            Access::Open => true,
+            Access::Only(only) => only.as_bytes() == duid,
+            Access::Paused(_) | Access::Nobody => false,
+        })
+    }
+
     /// What a host may be promised of one of its addresses or prefixes; records nothing.
     ///
     /// # Errors
