@@ -16,7 +16,7 @@
 //!
 //! One round of the shell:
 //!
-//! 1. [`Engine::batch_begin`].
+//! 1. [`Engine::woke`] and [`Engine::batch_begin`].
 //! 2. Any number of calls of `handle`, `apply` and `turn`, each of which may put replies into the sink.
 //! 3. `drain`, so that every update is queued before its Reply leaves (R4).
 //! 4. Right before the replies are sent, the clock is read and [`Engine::may_send`] is called. If it returns false,
@@ -198,8 +198,12 @@ impl Engine {
         }
         self.leases.apply(now, message, &mut news);
         self.note_reach(now);
+        if news.iter().any(|item| self.gives_clients_back(item)) {
+            self.leases.catch_up(now);
+        }
         for item in &news {
             match item {
+                News::CaughtUp => self.desk(now, replies).caught_up(),
                 News::Network => {
                     if let Some(network) = self.leases.network() {
                         let before = self.local.set_network(network.clone(), self.leases.frontend());
@@ -320,6 +324,14 @@ impl Engine {
         [self.leases.next_deadline(), self.exchange.next_deadline()].into_iter().flatten().min()
     }
 
+    /// Finds out whether the process stood still. For a shell that keeps to [`Engine::next_deadline`]: call it with each
+    /// new reading of the clock, before any other input.
+    pub fn woke(&mut self, now: LocalTime) {
+        if self.leases.has_stood_still(now) {
+            self.leases.catch_up(now);
+        }
+    }
+
     /// Begins a batch of replies (R4).
     pub fn batch_begin(&mut self, now: LocalTime) {
         self.leases.batch_begin(now);
@@ -340,6 +352,15 @@ impl Engine {
     /// Counts datagrams that were dropped, or replaced by a newer copy, before the engine saw them ([`admission`]).
     pub fn shed(&mut self, reason: Discard, datagrams: u64) {
         self.counters.discards[reason.index()] += datagrams;
+    }
+
+    /// Whether this frontend is to answer clients that its partner has answered until now.
+    fn gives_clients_back(&self, news: &News) -> bool {
+        match news {
+            News::Liveness { frontend, live: true } => frontend == self.leases.frontend(),
+            News::Links { frontend, up, .. } => !up.is_empty() && frontend == self.leases.frontend(),
+            _ => false,
+        }
     }
 
     fn note_reach(&mut self, now: LocalTime) {

@@ -155,6 +155,7 @@ impl EngineHandler {
 
     /// Begins a round, once, before anything is computed.
     fn begin_round(&mut self, now: LocalTime) {
+        self.parts.engine.woke(now);
         if std::mem::replace(&mut self.batch_begun, true) {
             return;
         }

@@ -346,6 +346,7 @@ impl World {
         front.networks_before.drain(..old);
         front.orders_read_before = front.orders_read;
         self.report_health(slot, now);
+        self.fronts[slot].engine.woke(now);
         self.fronts[slot].engine.batch_begin(now);
         for _ in 0..ROUND_MAX {
             let Some(input) = self.fronts[slot].inbox.pop_front() else { break };

@@ -106,7 +106,8 @@ impl<S: ReplySink> Desk<'_, S> {
                 }
                 (claimed.cause, claimed.went_unanswered) = (Some(Cause::Unhandled), true);
             }
-            Occasion::Arrived | Occasion::JudgedAnew(_) => {
+            Occasion::Arrived | Occasion::CaughtUp | Occasion::JudgedAnew(_) => {
+                let is_left = matches!(occasion, Occasion::JudgedAnew(_));
                 let relay = relay.map(|_| packet.source.to_bits());
                 let mut turn = self.turn_of(at, speaker.octets(), relay);
                 let apart_since = self.leases.apart_since(turn.partner);
@@ -130,7 +131,7 @@ impl<S: ReplySink> Desk<'_, S> {
                 }
                 match decide(&turn) {
                     Answer::Now(why) => claimed.cause = Some(why),
-                    Answer::Park if occasion != Occasion::Arrived => return Ok(None),
+                    Answer::Park if is_left => return Ok(None),
                     Answer::Park => {
                         let bucket = turn.bucket;
                         self.trace.note(|| format!("bucket {bucket}: the partner goes first, and serves"));
@@ -142,11 +143,18 @@ impl<S: ReplySink> Desk<'_, S> {
                     && apart_since.is_none()
                     && self.may_get_two_leases(at, message)
                 {
-                    let is_waiting = occasion != Occasion::Arrived
+                    let is_waiting = is_left
                         || matches!(self.exchange.parked.find(claimed.key), Some((_, Waiting::Sign { .. })));
                     if is_waiting || self.wait_for_sign(&claimed, cause, (message, packet)) {
                         return Ok(None);
                     }
+                }
+                if self.leases.is_catching_up(self.now)
+                    && occasion != Occasion::CaughtUp
+                    && self.needs_to_catch_up(&claimed, message)
+                    && self.park(claimed.key, Waiting::CatchUp, packet)
+                {
+                    return Ok(None);
                 }
                 if self.waits_for_look_up(&claimed, message, packet) {
                     return Ok(None);

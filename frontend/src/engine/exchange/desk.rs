@@ -29,6 +29,9 @@ pub(super) enum Occasion<'t> {
     /// It was left to this partner, and the store's word on the partners has changed. It is judged as if it had just
     /// arrived.
     JudgedAnew(&'t FrontendId),
+    /// It waited while this frontend caught up with its partner, which is done or has taken too long. It is judged as if
+    /// it had just arrived.
+    CaughtUp,
     /// A Release or Decline that was left to the partner for two seconds. If the number that sums up its leases
     /// (`claim`) is still this one, the partner did not act on it, and this frontend answers.
     Unhandled(u64),

@@ -6,6 +6,7 @@
 //!   After two seconds it is dropped in silence. A Release or Decline is answered then if the partner did not act on
 //!   it.
 //! - A message that came again waits for a sign that the partner has answered it, and is answered if there is none.
+//! - A message that waits while this frontend catches up is then judged as if it had just arrived.
 //! - A message that waits for a range is answered when one comes, or with what there is.
 //! - A message that waits for a look-up or a claim (R7) is answered when the answer comes or takes too long.
 //! - A Reply is sent when its leases are committed or it has waited long enough.
@@ -63,6 +64,11 @@ impl<S: ReplySink> Desk<'_, S> {
         self.release(Releasing::Decisions);
     }
 
+    /// Judges the messages that waited while this frontend caught up with its partner.
+    pub(in crate::engine) fn caught_up(&mut self) {
+        self.release(Releasing::CaughtUp);
+    }
+
     fn answer_waiting(&mut self, what: &Waiting, occasion: Occasion<'_>) {
         for serial in self.exchange.parked.serials() {
             if let Some(taken) = self.exchange.parked.take_if(serial, |waiting| waiting == what) {
@@ -83,7 +89,10 @@ impl<S: ReplySink> Desk<'_, S> {
         // After the Replies, since these may give clients the keys that a Reconfigure needs (SV-401).
         self.reconfigure();
         self.answer_released();
-        while let Some(taken) = self.exchange.parked.take_due(self.now) {
+        let answered_max = self.counters.parked_answered + RELEASED_PER_TURN_MAX as u64;
+        while self.counters.parked_answered < answered_max
+            && let Some(taken) = self.exchange.parked.take_due(self.now)
+        {
             match taken.waiting {
                 // Without a connection to the store, this frontend does not know what the partner did.
                 Waiting::Partner { to_end: Some(leases), .. } if self.leases.is_connected() => {
@@ -97,6 +106,7 @@ impl<S: ReplySink> Desk<'_, S> {
                     self.counters.discard(Discard::NotOurs);
                     self.exchange.parked.give_back(taken);
                 }
+                Waiting::CatchUp => self.answer_taken(taken, Occasion::CaughtUp),
                 Waiting::LookUp(_) => self.answer_taken(taken, Occasion::LookedUp),
                 Waiting::Decision(_) => self.answer_taken(taken, Occasion::Undecided),
                 Waiting::Sign { read, cause, went_unanswered, .. } => {
@@ -181,6 +191,7 @@ impl<S: ReplySink> Desk<'_, S> {
                             Occasion::JudgedAnew(partner)
                         }
                         Waiting::Range { is_decided, .. } => Occasion::RangeCame { is_decided: *is_decided },
+                        Waiting::CatchUp => Occasion::CaughtUp,
                         Waiting::LookUp(_) => Occasion::LookedUp,
                         Waiting::Decision(_) => Occasion::AskedAnew,
                     };

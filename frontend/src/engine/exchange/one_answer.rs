@@ -119,6 +119,19 @@ impl<S: ReplySink> Desk<'_, S> {
         gives && ias_of(at.link_id(), message).any(|ia| !self.leases.has_lease(ia))
     }
 
+    /// Whether a message is to wait while this frontend catches up: the partner may have given the client a lease, or
+    /// nothing can be promised before the store has answered.
+    #[cold]
+    pub(super) fn needs_to_catch_up(&self, claimed: &Claimed<'_>, message: &ClientMessage<'_>) -> bool {
+        let takes_turns = !matches!(claimed.cause, Some(Cause::Standalone | Cause::Any));
+        let asks = matches!(
+            message.kind,
+            MessageKind::Solicit | MessageKind::Request | MessageKind::Renew | MessageKind::Rebind
+        );
+        takes_turns && self.may_get_two_leases(claimed.at, message)
+            || asks && self.leases.cluster_time_at_most(self.now).is_none()
+    }
+
     /// Whether leases that this message asks for have changed since this much was read of the store's events. Releases
     /// and Declines are judged by what they end ([`Occasion::Unhandled`]).
     pub(super) fn partner_has_answered(

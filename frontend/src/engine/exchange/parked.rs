@@ -6,6 +6,7 @@
 //! judge who answers a message and how: it hands copies back. Bounds: as many messages as the limits say, of at most
 //! [`MESSAGE_LEN_MAX`] octets each. Slots keep their buffers, so in steady state nothing is allocated.
 
+use crate::engine::leases::CATCH_UP_WITHIN;
 use crate::engine::{Cause, Packet};
 use hashbrown::HashMap;
 use leasehold_proto::time::LocalTime;
@@ -53,6 +54,8 @@ pub(super) enum Waiting {
         /// The client sent it again, so the partner may not be serving the link.
         went_unanswered: bool,
     },
+    /// That this frontend catches up with its partner.
+    CatchUp,
     /// A range of one of these pools.
     Range {
         /// A pool of addresses, and one of prefixes.
@@ -71,6 +74,7 @@ impl Waiting {
     const fn time(&self) -> Duration {
         match self {
             Self::Sign { .. } => SIGN_WITHIN,
+            Self::CatchUp => CATCH_UP_WITHIN,
             Self::Range { .. } => RANGE_WITHIN,
             Self::Partner { .. } | Self::LookUp(_) | Self::Decision(_) => PARKED_FOR,
         }
@@ -96,6 +100,8 @@ pub(super) enum Releasing {
     Ranges(PoolId),
     /// Messages that wait for an answer about a lease without a record. The store answers again.
     Decisions,
+    /// Messages that wait until this frontend has caught up.
+    CaughtUp,
 }
 
 impl Releasing {
@@ -108,6 +114,7 @@ impl Releasing {
             ) => whom.as_ref().is_none_or(|whom| whom == partner) && on.is_none_or(|on| on == *link),
             // The partner that was asked about the lease may be gone. Then the store is asked to adopt it.
             (Self::LeftTo { .. } | Self::Decisions, Waiting::Decision(_))
+            | (Self::CaughtUp, Waiting::CatchUp)
             | (Self::LookUps, Waiting::LookUp(_) | Waiting::Range { .. }) => true,
             (Self::Ranges(pool), Waiting::Range { pools, .. }) => pools.contains(&Some(*pool)),
             _ => false,

@@ -225,6 +225,8 @@ pub enum News {
     /// More time has passed than this machine's clocks have counted. Nothing is promised until the store has answered
     /// once more.
     ClocksStoodStill,
+    /// Everything has been read that the partner had committed when this frontend began to catch up.
+    CaughtUp,
     /// The store refused or ended the connection.
     ConnectionRefused(Refused),
     /// All questions about leases without a record that this client claims (R7) are decided. If a lease is the

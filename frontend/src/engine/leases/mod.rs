@@ -43,6 +43,7 @@ pub use noted::{RegistrationFate, RegistrationNote};
 pub(super) use own_network::PoolIndex;
 pub use partners::Service;
 pub(super) use records::{path_to_port, write_path};
+pub(super) use session::CATCH_UP_WITHIN;
 pub use status::{LeasesStatus, PoolStatus};
 pub use survey::{KnownLeases, Pace};
 pub use time::CommitWait;

@@ -279,21 +279,23 @@ impl Lab {
     }
 
     /// The store commits all batches that were sent to it, and says so.
-    pub(super) fn commit(&mut self) {
+    pub(super) fn commit(&mut self) -> Vec<Answered> {
+        let mut answers = Vec::new();
         for _ in 0..4 {
             self.drain();
             let batches: Vec<_> = self.to_store.drain(..).collect();
             for message in batches {
                 if let ToStore::Batch(batch) = message {
-                    self.event(StoreEvent::Batch(BatchOutcome {
+                    answers.extend(self.event(StoreEvent::Batch(BatchOutcome {
                         sequence: batch.sequence,
                         stamp: self.cluster_now(),
                         extended: true,
                         refused: vec![],
-                    }));
+                    })));
                 }
             }
         }
+        answers
     }
 
     pub(super) fn cluster_now(&self) -> ClusterTime {

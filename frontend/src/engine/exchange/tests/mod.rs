@@ -8,6 +8,7 @@ mod adoption;
 mod affinity;
 mod answering;
 mod as_advertised;
+mod catching_up;
 mod classes;
 mod commit_wait;
 mod confirm_information;

@@ -170,6 +170,7 @@ impl Leases {
             || self.fixed.has_untold()
             || wants_ranges
             || self.needs_proof_of_time(now)
+            || self.needs_batch_to_catch_up()
             || self.extend_at().is_some_and(|at| at <= now)
             || self.session.events.ack_at().is_some_and(|at| at <= now);
         if !is_due {

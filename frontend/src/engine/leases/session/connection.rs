@@ -32,7 +32,7 @@ pub(in crate::engine::leases) struct Connection {
     phase: Phase,
     heartbeat_at: LocalTime,
     /// Whether the last heartbeat said that this frontend serves.
-    said_serving: bool,
+    pub(super) said_serving: bool,
     pub(super) interfaces: Vec<InterfaceHealth>,
     pub(super) relays_heard: Vec<u128>,
 }

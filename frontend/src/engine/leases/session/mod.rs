@@ -10,17 +10,20 @@
 //! everything that it promised, and this process then opens a new session.
 
 mod batches;
+mod catching_up;
 mod connection;
 mod dirty;
 mod events_read;
 mod life;
 mod outcome;
 
+pub(in crate::engine) use catching_up::CATCH_UP_WITHIN;
 pub(super) use connection::Connection;
 pub(super) use dirty::DirtyQueue;
 
 use super::{Leases, News};
 use batches::Batches;
+use catching_up::CatchingUp;
 use events_read::EventsRead;
 use leasehold_proto::pool::Pool;
 use leasehold_proto::session::{Heartbeat, Hello, InterfaceHealth, RefusalReason, Refused, ToStore, Welcome};
@@ -44,6 +47,7 @@ pub(super) struct Session {
     reopens: Option<LocalTime>,
     /// Since when the store has not extended it, while it is in no relationship.
     left_out_since: Option<LocalTime>,
+    catching_up: Option<CatchingUp>,
     events: EventsRead,
     batches: Batches,
 }
@@ -121,7 +125,12 @@ impl Leases {
     /// autonomy for some pool. Each heartbeat says so, and a change is told at once: until then the partner answers.
     fn is_serving(&self, now: LocalTime) -> bool {
         let is_autonomous = |pool: &Pool| self.time.is_before_deadline(now, pool);
-        self.is_loaded() && self.session.is_in_service() && self.network.pools().any(is_autonomous)
+        // After a step of the clock, autonomy is back within one commit. Handing the clients over and back in that time
+        // would have both partners answer some of them.
+        let is_back_soon = self.connection.said_serving && self.is_catching_up(now);
+        self.is_loaded()
+            && self.session.is_in_service()
+            && (is_back_soon || self.network.pools().any(is_autonomous))
     }
 
     /// When [`Leases::drain`] must be called even if nothing happens. A time in the past means now. `None` if there is
@@ -146,7 +155,8 @@ impl Leases {
 
     /// Notes that the machine may have been paused (docs/design.md#a-paused-machine). Nothing is promised, and no
     /// computed Reply is sent, until the store has answered a batch made after this.
-    pub fn clock_jumped(&mut self, _now: LocalTime) {
+    pub fn clock_jumped(&mut self, now: LocalTime) {
+        self.catch_up(now);
         self.time.forget();
         self.fixed.clock_jumped();
         self.session.batches.clock_jumped();

@@ -59,6 +59,7 @@ impl Leases {
             self.settle(update, decision, news);
         }
         self.fixed_answered(&batch.fixed, news);
+        self.note_caught_up(outcome.sequence, news);
         self.batch_decided(now, &batch);
     }
 

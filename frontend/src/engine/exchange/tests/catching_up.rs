@@ -1,0 +1,83 @@
+//! A frontend that was away reads what its partner did before it gives a first lease.
+
+use super::lab::{LAN, SERVER_DUID, network, prefix};
+use super::message::DUID;
+use super::{Lab, Msg};
+use crate::codec::wire::msg;
+use leasehold_proto::lease::LeaseState;
+use leasehold_proto::session::ToStore;
+use std::time::Duration;
+
+const OWN: &str = "2001:db8:1::1010";
+const PARTNERS: &str = "2001:db8:1::1810";
+
+fn request() -> Msg {
+    Msg::request().na(1, &[OWN])
+}
+
+fn stand_still(lab: &mut Lab, ms: u64) {
+    lab.now = lab.now + Duration::from_millis(ms);
+    lab.engine.woke(lab.now);
+}
+
+fn gets_the_partners_lease(mut lab: Lab) {
+    lab.lease(PARTNERS, DUID, 1, LeaseState::Active);
+    let replies = lab.commit();
+    assert_eq!((replies.len(), replies[0].na().one()), (1, prefix(PARTNERS)));
+}
+
+#[test]
+fn a_request_that_waited_while_the_process_stood_still_gets_no_second_lease() {
+    let mut lab = Lab::new();
+    stand_still(&mut lab, 2000);
+    assert!(lab.send(request()).is_none());
+    gets_the_partners_lease(lab);
+}
+
+#[test]
+fn a_request_that_the_partner_answered_just_before_the_clients_came_back_gets_no_second_lease() {
+    for (live, links_down) in [(false, &[][..]), (true, &[LAN])] {
+        let mut lab = Lab::new();
+        lab.service("fe-a", live, links_down, None);
+        lab.commit();
+        assert!(lab.send(request()).is_none());
+        assert!(lab.liveness("fe-a", true).is_empty());
+        gets_the_partners_lease(lab);
+    }
+}
+
+#[test]
+fn a_short_delay_and_a_known_client_wait_for_nothing() {
+    let mut lab = Lab::new();
+    stand_still(&mut lab, 600);
+    assert_eq!(lab.send(request()).expect("a Reply").na().one(), prefix(OWN));
+    stand_still(&mut lab, 2000);
+    assert_eq!(lab.send(Msg::renew().na(1, &[OWN])).expect("a Reply").na().one(), prefix(OWN));
+}
+
+#[test]
+fn fo_904_a_silent_store_holds_clients_up_for_300_ms_and_no_reply_is_lost() {
+    let mut lab = Lab::with_parked("fe-a", network(), 4096);
+    stand_still(&mut lab, 2000);
+    for client in 0..300_u16 {
+        let duid = [DUID, &client.to_be_bytes()].concat();
+        assert!(lab.send(Msg::bare(msg::REQUEST).client(&duid).server(SERVER_DUID).na(1, &[])).is_none());
+    }
+    assert!(lab.wait(299).is_empty());
+    // A batch of replies is bounded, so they leave in several turns.
+    assert_eq!((lab.wait(1).len(), lab.wait(1).len()), (256, 44));
+}
+
+#[test]
+fn a_step_of_the_clock_hands_clients_over_only_if_the_store_is_slow() {
+    let gives_up = |lab: &Lab| lab.to_store.iter().any(|m| matches!(m, ToStore::Heartbeat(h) if !h.serving));
+    let mut lab = Lab::new();
+    lab.engine.clock_jumped(lab.now);
+    assert!(lab.send(request()).is_none());
+    lab.wait(250);
+    assert!(!gives_up(&lab));
+    assert_eq!(lab.commit()[0].na().one(), prefix(OWN));
+    lab.engine.clock_jumped(lab.now);
+    lab.wait(300);
+    assert!(gives_up(&lab));
+}

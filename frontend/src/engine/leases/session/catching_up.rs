@@ -1,0 +1,54 @@
+//! Catching up with the partner, after a time in which it may have answered for this frontend
+//! (docs/design-service.md#which-partner-answers).
+//!
+//! The store's stream is ordered. So when the answer to a new batch arrives, every lease that was committed before has
+//! been read. No rule depends on this: it only spares clients a second lease.
+
+use crate::engine::leases::{Leases, News};
+use leasehold_proto::time::LocalTime;
+use leasehold_proto::words::UpdateSeq;
+use std::time::Duration;
+
+/// The longest wait for the store. Why 300 ms: a new connection and a commit on slow disks fit in, and no client sends
+/// again so soon.
+pub(in crate::engine) const CATCH_UP_WITHIN: Duration = Duration::from_millis(300);
+/// If a heartbeat is this late, the process did not run. The partner takes over soon after.
+const STOOD_STILL_AFTER: Duration = Duration::from_millis(500);
+
+/// The batch whose answer is awaited, and for how long.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct CatchingUp {
+    batch: UpdateSeq,
+    until: LocalTime,
+}
+
+impl Leases {
+    /// Begins to catch up, if the store is in reach.
+    pub(in crate::engine) fn catch_up(&mut self, now: LocalTime) {
+        if self.connection.is_welcomed() {
+            let (batch, until) = (self.session.next_sequence(), now + CATCH_UP_WITHIN);
+            self.session.catching_up = Some(CatchingUp { batch, until });
+        }
+    }
+
+    /// Whether this process has not run for so long that its partner may have taken over.
+    pub(in crate::engine) fn has_stood_still(&self, now: LocalTime) -> bool {
+        let due = self.connection.heartbeat_at();
+        due != LocalTime::ZERO && now.saturating_since(due) >= STOOD_STILL_AFTER
+    }
+
+    pub(in crate::engine) fn is_catching_up(&self, now: LocalTime) -> bool {
+        self.session.catching_up.is_some_and(|wait| now < wait.until)
+    }
+
+    /// Whether the awaited batch has yet to be made.
+    pub(super) fn needs_batch_to_catch_up(&self) -> bool {
+        self.session.catching_up.is_some_and(|wait| wait.batch == self.session.next_sequence())
+    }
+
+    pub(super) fn note_caught_up(&mut self, answered: UpdateSeq, news: &mut Vec<News>) {
+        if self.session.catching_up.take_if(|wait| answered >= wait.batch).is_some() {
+            news.push(News::CaughtUp);
+        }
+    }
+}
