@@ -117,7 +117,7 @@ impl Network {
                     FixedBounds { autonomy: pool.autonomy, valid: pool.valid.max(pool.valid_bounds.1) };
                 FixedTerms { preferred, valid, timers: pool.timers, bounds }
             }
-            None => self.terms_without_pool(link, prefix),
+            None => self.terms_without_pool(link, prefix, of_classes),
         };
         let own = host.settings().lifetimes;
         terms.valid = own.valid.unwrap_or(terms.valid.max(own.preferred.unwrap_or(Lifetime::ZERO)));
@@ -126,17 +126,27 @@ impl Network {
         terms
     }
 
-    fn terms_without_pool(&self, link: LinkId, prefix: Prefix) -> FixedTerms {
+    fn terms_without_pool(&self, link: LinkId, prefix: Prefix, wish: LifetimeWish) -> FixedTerms {
         let of_link = self.positions.links.get(&link).and_then(|at| self.wire.links.get(*at)?.lifetimes);
         let pool = defaults::silent_pool(prefix.kind(), [of_link, self.wire.lifetimes]);
-        let bounds = FixedBounds::from_wire(pool.autonomy_ms, pool.valid_lifetime_secs);
-        let v1::Lifetimes { t1_permille, t2_permille, .. } = pool.lifetimes.unwrap_or_default();
-        let preferred = Lifetime::from_wire(pool.preferred_lifetime_secs);
+        let said = pool.lifetimes.unwrap_or_default();
+        let within = |wish: Option<Lifetime>, secs, min, max| {
+            let (min, max) = check::pools::bounds(secs, min, max);
+            wish.map_or(Lifetime::from_wire(secs), |wish| wish.max(min).min(max))
+        };
         FixedTerms {
-            preferred,
-            valid: bounds.valid,
-            timers: Timers::from_permille(t1_permille, t2_permille),
-            bounds,
+            preferred: within(
+                wish.preferred,
+                pool.preferred_lifetime_secs,
+                said.preferred_min_secs,
+                said.preferred_max_secs,
+            ),
+            valid: within(wish.valid, pool.valid_lifetime_secs, said.valid_min_secs, said.valid_max_secs),
+            timers: Timers::from_permille(said.t1_permille, said.t2_permille),
+            bounds: FixedBounds::from_wire(
+                pool.autonomy_ms,
+                pool.valid_lifetime_secs.max(said.valid_max_secs),
+            ),
         }
     }
 }

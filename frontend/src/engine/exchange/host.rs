@@ -36,9 +36,10 @@ pub(super) fn find(
     };
     let said = [
         link.name.as_bytes(),
-        innermost(|level| level.interface_id),
-        innermost(|level| level.remote_id),
-        innermost(|level| level.subscriber_id),
+        // An empty value must not hide what an outer relay says. A Remote-Id begins with an enterprise number.
+        innermost(|level| level.interface_id.filter(|id| !id.is_empty())),
+        innermost(|level| level.remote_id.filter(|id| id.len() > 4)),
+        innermost(|level| level.subscriber_id.filter(|id| !id.is_empty())),
         &[],
         duid,
     ];

@@ -8,7 +8,7 @@ mod links;
 mod options;
 mod options_since;
 mod overlaps;
-mod pools;
+pub(super) mod pools;
 mod relationships;
 
 #[cfg(test)]

@@ -142,7 +142,7 @@ fn pool(
 
 /// The shortest and the longest lifetime that a class may ask for. If a bound is not configured, it is the default
 /// lifetime.
-fn bounds(default_secs: u32, min_secs: u32, max_secs: u32) -> (Lifetime, Lifetime) {
+pub(in crate::network) fn bounds(default_secs: u32, min_secs: u32, max_secs: u32) -> (Lifetime, Lifetime) {
     let or_default = |secs: u32| Lifetime::from_wire(if secs == 0 { default_secs } else { secs });
     (or_default(min_secs), or_default(max_secs))
 }

@@ -262,3 +262,27 @@ fn r10_a_client_whose_prefix_was_resized_renews_again_at_once() {
     assert_eq!(lab.send(Msg::renew().pd(2, &["fd00:1::/56"])).unwrap().pd().t1, 5);
     assert!(lab.send(Msg::renew().xid([7, 7, 7]).pd(2, &["fd00:1::/48"])).unwrap().pd().t1 > 60);
 }
+
+#[test]
+fn a_class_sets_the_lifetimes_of_a_fixed_prefix_on_a_link_without_a_prefix_pool() {
+    let mut wire = network();
+    let gone = wire.pools.remove(1).name;
+    wire.relationships[0].pools.retain(|pool| *pool != gone);
+    wire.lifetimes = Some(v1::Lifetimes { valid_min_secs: 600, ..Default::default() });
+    wire.classes.push(v1::Class {
+        name: "short".into(),
+        lifetimes: Some(v1::Lifetimes { valid_secs: 900, ..Default::default() }),
+        ..Default::default()
+    });
+    let (mut lab, fixed) = (Lab::with("fe-a", wire), "2001:db8:77::/48");
+    reserve(&mut lab, &v1::Host { classes: vec!["short".into()], ..host(DUID, &[fixed]) }, &Access::Open);
+    assert_eq!(lab.send(Msg::request().pd(1, &[])).unwrap().pd().lifetimes_of(fixed), Some((900, 900)));
+}
+
+#[test]
+fn an_empty_value_of_an_inner_relay_does_not_hide_the_outer_relays() {
+    let mut lab = with(&v1::Host { subscriber_id: b"s1".to_vec(), ..host(DUID, &[OUTSIDE]) });
+    let inner = relayed("::", &[(opt::SUBSCRIBER_ID, b"")], Msg::solicit().na(1, &[]));
+    let offer = lab.send_relayed(&relayed("2001:db8:1::1", &[(opt::SUBSCRIBER_ID, b"s1")], inner));
+    assert_eq!(offer.unwrap().na().one(), prefix(OUTSIDE));
+}
