@@ -116,10 +116,20 @@ impl<'t> Sheet<'t> {
                 self.note("comment", "begins with `#`, and is left out");
                 continue;
             } else {
+                if lines > 1 && self.is_like_rows(raw) {
+                    self.note("rows", format_args!("quotation marks make one row of {lines} lines: if these are {lines} hosts, remove the marks"));
+                }
                 self.fill(&mut host, &record, notation).and_then(|()| self.name(&mut host)).err()
             };
             return Some((Row { line: Some(self.line), host }, error));
         }
+    }
+
+    /// Whether each line has as many separators as a whole row.
+    fn is_like_rows(&self, lines: &str) -> bool {
+        lines
+            .lines()
+            .all(|line| line.split(char::from(self.header.separator)).count() >= self.header.keys.len())
     }
 
     fn fill(

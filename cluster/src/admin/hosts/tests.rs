@@ -158,3 +158,12 @@ fn addresses_under_an_unknown_title_are_not_dropped() {
     assert_eq!(read(with_subnet).0.len(), 2);
     assert_eq!(read("name,mac,address,gateway\na,525400000001,2001:db8::9,2001:db8::1\n").0.len(), 1);
 }
+
+#[test]
+fn two_stray_quotation_marks_do_not_swallow_rows_in_silence() {
+    let warns = |rows: &str| {
+        format!("{:?}", read(&format!("name,mac,notes\n{rows}")).2).contains("one row of 2 lines")
+    };
+    assert!(warns("a,525400000001,\"27 inch\nb,525400000002,24\"\n"));
+    assert!(!warns("a,525400000001,\"first floor,\nleft\"\n"));
+}

@@ -133,7 +133,7 @@ impl Machine {
             format!("host `{}` of the {place}", other.name)
         };
         if let Some(other) = self.host_with(&host.key).filter(|other| counts(other)) {
-            return Some(format!("{} is the same client: merge the two", called(other)));
+            return Some(format!("{} is the same client: keep only one of the two", called(other)));
         }
         host.fixed.iter().flat_map(|prefix| self.reservations_at(*prefix)).find_map(|taken| {
             let other = self.host_with(taken.host.as_ref()?).filter(|other| counts(other))?;

@@ -14,7 +14,7 @@ fn r10_a_host_that_clashes_is_refused_with_the_name_of_the_other() {
     let (mut lab, ..) = serving(host("printer", 1, OUTSIDE));
     lab.configure(&v1::Network { hosts: vec![host("camera", 2, INSIDE)], ..network() });
     for (new, why) in [
-        (host("new", 1, 5), "host `printer` of the store is the same client: merge the two"),
+        (host("new", 1, 5), "host `printer` of the store is the same client: keep only one of the two"),
         (host("new", 3, INSIDE), "is reserved for host `camera` of the network file already"),
         (host("camera", 3, 5), "host `camera` stands in the network file: change it there"),
         (
@@ -28,8 +28,7 @@ fn r10_a_host_that_clashes_is_refused_with_the_name_of_the_other() {
     assert_eq!(lab.put(host("printer", 1, OUTSIDE)), Ok(HostChange::Unchanged));
     assert_eq!(lab.remove_host("new"), Err("there is no host `new`".into()));
     let applied = lab.configure(&v1::Network { hosts: vec![host("camera", 1, 5)], ..network() });
-    let why =
-        "host `camera` of the network file: host `printer` of the store is the same client: merge the two";
+    let why = "host `camera` of the network file: host `printer` of the store is the same client: keep only one of the two";
     assert_eq!(applied.outcomes, [Outcome::NetworkRefused(NetworkRefusal::Invalid(vec![why.into()]))]);
     assert_eq!([5, INSIDE, OUTSIDE].map(|at| lab.access(at)), [None, Some(Open), Some(Open)]);
 }
