@@ -96,7 +96,9 @@ impl<S: ReplySink> Desk<'_, S> {
                     return Err(Discard::NotOurs);
                 }
                 (claimed.cause, claimed.went_unanswered) = (Some(cause), went_unanswered);
-                if self.waits_for_look_up(&claimed, message, packet) {
+                if self.waits_to_catch_up(&claimed, message, packet)
+                    || self.waits_for_look_up(&claimed, message, packet)
+                {
                     return Ok(None);
                 }
             }
@@ -149,11 +151,7 @@ impl<S: ReplySink> Desk<'_, S> {
                         return Ok(None);
                     }
                 }
-                if self.leases.is_catching_up(self.now)
-                    && occasion != Occasion::CaughtUp
-                    && self.needs_to_catch_up(&claimed, message)
-                    && self.park(claimed.key, Waiting::CatchUp, packet)
-                {
+                if occasion != Occasion::CaughtUp && self.waits_to_catch_up(&claimed, message, packet) {
                     return Ok(None);
                 }
                 if self.waits_for_look_up(&claimed, message, packet) {

@@ -168,7 +168,10 @@ impl<S: ReplySink> Desk<'_, S> {
     fn release(&mut self, what: Releasing) {
         let serials = self.exchange.parked.serials();
         self.exchange.releasing.push_back((what, serials));
-        self.answer_released();
+        // Otherwise this round has had its share of replies.
+        if self.exchange.releasing.len() == 1 {
+            self.answer_released();
+        }
     }
 
     /// Answers released messages. Those that were left to the partner: the latest first, since the partner has most

@@ -12,7 +12,7 @@ use super::context::{Context, names};
 use super::fixed::is_up_to_date;
 use super::giving::{extend_held, is_held};
 use super::plan::IaAnswer;
-use crate::codec::{Discard, Ia};
+use crate::codec::{Discard, Ia, MessageKind};
 use crate::engine::leases::{IaRef, Known, Leases, Owner};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -157,6 +157,10 @@ fn unrecorded(cx: &Context<'_, '_>, leases: &Leases, ia: IaRef<'_>, prefix: Pref
         }
         Owner::Partner(_) | Owner::Closed if is_autonomous && leases.holder_of(prefix).is_none() => {
             ListedLease::Adoptable
+        }
+        // A partner that is only cut off answers this Renew, and the client would have two leases.
+        Owner::Partner(_) if cx.message.kind == MessageKind::Renew && cx.message.elapsed_ms() == 0 => {
+            ListedLease::Doubtful(Discard::UnrecordedLease)
         }
         // The client had it, and it has become free since. Who owned the range may have given it to this client again,
         // or to another, and cannot be asked. The client gets another one beside it, and not silence for as long as the

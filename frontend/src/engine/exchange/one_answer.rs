@@ -116,13 +116,30 @@ impl<S: ReplySink> Desk<'_, S> {
             MessageKind::Request | MessageKind::Renew | MessageKind::Rebind => true,
             _ => false,
         };
-        gives && ias_of(at.link_id(), message).any(|ia| !self.leases.has_lease(ia))
+        let mut ias = ias_of(at.link_id(), message).zip(&message.ias);
+        gives
+            && ias.any(|(ia, sent)| {
+                !self.leases.has_lease(ia) && !names(sent).any(|prefix| self.leases.has_fixed(ia, prefix))
+            })
+    }
+
+    /// Parks a message while this frontend catches up, if it needs that.
+    #[inline]
+    pub(super) fn waits_to_catch_up(
+        &mut self,
+        claimed: &Claimed<'_>,
+        message: &ClientMessage<'_>,
+        packet: &Packet<'_>,
+    ) -> bool {
+        self.leases.is_catching_up(self.now)
+            && self.needs_to_catch_up(claimed, message)
+            && self.park(claimed.key, Waiting::CatchUp, packet)
     }
 
     /// Whether a message is to wait while this frontend catches up: the partner may have given the client a lease, or
     /// nothing can be promised before the store has answered.
     #[cold]
-    pub(super) fn needs_to_catch_up(&self, claimed: &Claimed<'_>, message: &ClientMessage<'_>) -> bool {
+    fn needs_to_catch_up(&self, claimed: &Claimed<'_>, message: &ClientMessage<'_>) -> bool {
         let takes_turns = !matches!(claimed.cause, Some(Cause::Standalone | Cause::Any));
         let asks = matches!(
             message.kind,

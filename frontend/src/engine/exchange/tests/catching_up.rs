@@ -1,11 +1,14 @@
 //! A frontend that was away reads what its partner did before it gives a first lease.
 
+use super::fixed::{host, reserve};
 use super::lab::{LAN, SERVER_DUID, network, prefix};
 use super::message::DUID;
 use super::{Lab, Msg};
 use crate::codec::wire::msg;
+use leasehold_proto::host::{Access, FixedBounds, Host, HostEvent, Reservation};
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::session::ToStore;
+use leasehold_proto::session::{StoreEvent, ToStore};
+use leasehold_proto::words::{IaKind, LogIndex, PoolId};
 use std::time::Duration;
 
 const OWN: &str = "2001:db8:1::1010";
@@ -80,4 +83,32 @@ fn a_step_of_the_clock_hands_clients_over_only_if_the_store_is_slow() {
     lab.engine.clock_jumped(lab.now);
     lab.wait(300);
     assert!(gives_up(&lab));
+}
+
+#[test]
+fn a_sign_that_came_while_the_process_stood_still_is_read_first() {
+    let mut lab = Lab::new();
+    assert!(lab.send(Msg::request().na(1, &[PARTNERS]).elapsed_ms(1500)).is_none());
+    stand_still(&mut lab, 1000);
+    assert!(lab.wait(0).is_empty());
+    gets_the_partners_lease(lab);
+}
+
+#[test]
+fn the_renewal_of_a_fixed_lease_does_not_wait() {
+    let mut lab = Lab::new();
+    let host = host(DUID, &[OWN]);
+    reserve(&mut lab, &host, &Access::Open);
+    let reservation = Reservation {
+        prefix: prefix(OWN),
+        host: Some(Host::try_from(&host).unwrap().key),
+        access: Access::Open,
+        since: LogIndex(5),
+        bounds: FixedBounds::from_wire(100_000, 4000),
+        lease: Some(lab.lease_record(prefix(OWN), PoolId(0), IaKind::Na, DUID, 1, LeaseState::Active).into()),
+    };
+    lab.event(StoreEvent::Host(HostEvent::Reservation(reservation.into())));
+    lab.commit();
+    stand_still(&mut lab, 2000);
+    assert_eq!(lab.send(Msg::renew().na(1, &[OWN])).expect("a Reply").na().one(), prefix(OWN));
 }

@@ -265,3 +265,16 @@ fn a_client_that_restarts_hears_first_from_the_partner_that_has_its_lease() {
     lab.wait(1000);
     assert!(lab.send(Msg::solicit().na(1, &[])).is_some(), "the partner may be gone by now");
 }
+
+#[test]
+fn r7_a_client_that_got_its_old_address_from_a_lost_partner_gets_another_only_if_that_is_silent() {
+    for unanswered in [Msg::renew().elapsed_ms(10_000), Msg::rebind()] {
+        let mut lab = Lab::with("fe-b", network());
+        lab.lease(OFFERED, DUID, 1, LeaseState::Free);
+        lab.liveness("fe-a", false);
+        assert!(lab.send_patiently(Msg::renew().na(1, &[OFFERED])).is_none());
+        let reply = lab.send(unanswered.na(1, &[OFFERED])).expect("a Reply");
+        assert_ne!(reply.na().one(), prefix(OFFERED));
+        assert_eq!(reply.na().lifetimes_of(OFFERED), None, "it may still be the client's");
+    }
+}

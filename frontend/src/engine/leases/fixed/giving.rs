@@ -39,6 +39,14 @@ impl Leases {
         })
     }
 
+    /// Whether this client has a fixed lease on record, and may go on having it.
+    pub(in crate::engine) fn has_fixed(&self, ia: IaRef<'_>, prefix: Prefix) -> bool {
+        let lease = self.records.reservations.get(prefix).and_then(|reservation| reservation.lease.as_ref());
+        lease.is_some_and(|lease| {
+            lease.state == LeaseState::Active && lease.binding.duid.as_bytes() == ia.duid
+        }) && self.is_open_to(prefix, ia.duid)
+    }
+
     /// What a host may be promised of one of its addresses or prefixes; records nothing.
     ///
     /// # Errors
