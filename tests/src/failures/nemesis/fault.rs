@@ -41,6 +41,8 @@ pub(super) enum Fault {
     Drained(Node),
     /// An operator edits the network. This is not undone.
     Edited(Edit),
+    /// An operator edits the network, and rolls that back when the round is over.
+    RolledBack(Edit),
     /// An operator gives the addresses of the store's hosts to other visitors, from this one on. Half of them are removed
     /// when the round is over.
     Reserved(u32),
@@ -63,10 +65,19 @@ impl Fault {
         faults
     }
 
+    /// A fault of each frontend. Chance seldom draws these together.
+    pub(super) fn draw_for_both_frontends(rng: &mut impl Rng) -> Vec<Self> {
+        let mut of = |node| {
+            std::iter::repeat_with(|| Self::draw(rng))
+                .find(|fault| fault.nodes().contains(&node) && fault.nodes().len() == 1)
+        };
+        FRONTENDS.into_iter().filter_map(&mut of).collect()
+    }
+
     fn draw(rng: &mut impl Rng) -> Self {
         let (frontend, store) = (one_of(rng, &FRONTENDS), one_of(rng, &STORES));
         let any = one_of(rng, &[frontend, store]);
-        match rng.random_range(0..16) {
+        match rng.random_range(0..17) {
             0 => Self::Killed(any),
             1 => Self::Paused(any),
             2 => Self::Stopped(any),
@@ -84,6 +95,10 @@ impl Fault {
             11 => Self::LeaderMoved,
             12 => Self::Drained(frontend),
             13 | 14 => Self::Reserved(rng.random_range(0..VISITORS)),
+            // A pool that is made smaller again would end leases.
+            15 => {
+                Self::RolledBack(one_of(rng, &[Edit::Renamed, Edit::RangeSize, Edit::Buckets, Edit::Times]))
+            }
             _ => Self::Edited(one_of(rng, &Edit::ALL)),
         }
     }
@@ -92,7 +107,8 @@ impl Fault {
     fn goes_with(self, other: Self) -> bool {
         let is_twice = matches!(
             (self, other),
-            (Self::Replaced(_), Self::Replaced(_)) | (Self::Edited(_), Self::Edited(_))
+            (Self::Replaced(_), Self::Replaced(_))
+                | (Self::Edited(_) | Self::RolledBack(_), Self::Edited(_) | Self::RolledBack(_))
         );
         !is_twice && self.nodes().is_disjoint(&other.nodes())
     }
@@ -100,7 +116,7 @@ impl Fault {
     /// The nodes that it strikes.
     pub(super) fn nodes(self) -> BTreeSet<Node> {
         match self {
-            Self::Edited(_) | Self::Reserved(_) => BTreeSet::new(),
+            Self::Edited(_) | Self::RolledBack(_) | Self::Reserved(_) => BTreeSet::new(),
             Self::LeaderMoved => BTreeSet::from(STORES),
             Self::Parted(one, other) => BTreeSet::from([one, other]),
             Self::Killed(node)
@@ -134,13 +150,14 @@ impl Fault {
             Self::LeaderMoved => "leader moved",
             Self::Drained(_) => "drained",
             Self::Edited(_) => "network edited",
+            Self::RolledBack(_) => "edit rolled back",
             Self::Reserved(_) => "hosts changed",
         }
     }
 
     /// Whether it is an operator's command, which needs a majority of the store.
     pub(super) fn is_command(self) -> bool {
-        matches!(self, Self::Drained(_) | Self::Edited(_) | Self::Reserved(_))
+        matches!(self, Self::Drained(_) | Self::Edited(_) | Self::RolledBack(_) | Self::Reserved(_))
     }
 
     pub(super) fn begin(self, life: &mut Life<'_>) -> Result<()> {
@@ -192,6 +209,12 @@ impl Fault {
                 let _refused = cluster.admin(&["hosts", "import", &file.to_string_lossy()]);
                 Ok(())
             }
+            Self::RolledBack(edit) => {
+                let mut edited = life.network;
+                edited.edit(edit);
+                let _refused = cluster.apply(&edited.text());
+                Ok(())
+            }
             // If the store refuses it now, it gets it when the round is over.
             Self::Edited(edit) => {
                 life.network.edit(edit);
@@ -228,6 +251,9 @@ impl Fault {
             }
             Self::Drained(node) => wait_until("a frontend to be taken back", HEALING, || {
                 Ok(cluster.admin(&["frontend", "undrain", &name_of(node)?]).ok().map(drop))
+            }),
+            Self::RolledBack(_) => wait_until("an edit to be rolled back", HEALING, || {
+                Ok(cluster.admin(&["network", "rollback", &life.version.to_string()]).ok().map(drop))
             }),
             Self::Edited(_) => {
                 wait_until("an edit to be taken", HEALING, || Ok(cluster.apply(&life.network.text()).ok()))

@@ -74,6 +74,8 @@ struct Life<'lab> {
     disks: Disks,
     site: Site<'lab>,
     network: Network,
+    /// The network's version when the round began.
+    version: u64,
 }
 
 /// One life from a seed. Adds what it saw to `tally`.
@@ -86,12 +88,22 @@ pub fn live(lab: &Lab, seed: u64, rounds: u64, tally: &mut Tally) -> Result<()> 
     let mut life = Life::start(lab, Network::draw(&mut rng))?;
     let visitors = Visitors::start(lab, seed)?;
     for round in 0..rounds {
-        let faults = Fault::draw_some(&mut rng);
+        let faults =
+            if seed % 4 == 3 { Fault::draw_for_both_frontends(&mut rng) } else { Fault::draw_some(&mut rng) };
         let lasting = Duration::from_millis(rng.random_range(500..9000));
         let what = format!("seed {seed}, round {round}: {faults:?} for {lasting:?}");
         println!("{what}");
         tally.rounds += 1;
-        life.round(faults, lasting, &mut rng, tally).context(what)?;
+        // A process that ends may take promises with it, of which nobody can speak afterwards (R7).
+        let loses_promises = faults.iter().any(|fault| {
+            matches!(fault, Fault::Killed(Node::Frontend(_)) | Fault::Stopped(Node::Frontend(_)))
+        });
+        life.round(faults, lasting, &mut rng, tally).with_context(|| what.clone())?;
+        let passed_over = visitors.take_passed_over();
+        ensure!(
+            passed_over == 0 || loses_promises,
+            "{what}: {passed_over} Renews got no word on their lease"
+        );
     }
     visitors.end()?;
     for outcome in life.site.end_loads()? {
@@ -112,7 +124,7 @@ impl<'lab> Life<'lab> {
         }
         let site = Site::start(lab, Setup { wrapped, network: Some(network.text()), ..setup() }, WORK)?;
         site.calm()?;
-        Ok(Self { disks, site, network })
+        Ok(Self { disks, site, network, version: 0 })
     }
 
     fn round(
@@ -126,6 +138,14 @@ impl<'lab> Life<'lab> {
             |site: &Site<'_>| wait_until("the store's list of leases", HEALING, || Ok(site.committed().ok()));
         let began = now()?;
         let before = list(&self.site)?;
+        self.version = wait_until("the network's version", HEALING, || {
+            Ok(self
+                .site
+                .cluster
+                .admin(&["status"])
+                .ok()
+                .and_then(|status| status["network_version"].as_u64()))
+        })?;
         for fault in &faults {
             *tally.faults.entry(fault.kind()).or_default() += 1;
             fault.begin(self)?;

@@ -40,7 +40,8 @@ impl Round<'_> {
     ) -> Result<()> {
         ensure!(judge.given_twice() == 0, "given twice: {:#?}", judge.examples());
         let is_for_a_host = |taken: &TakenBack| {
-            is_reservable(taken.lease) || taken.instead.iter().copied().any(is_reservable)
+            is_reservable(taken.lease)
+                || taken.lease.is_address() && taken.instead.iter().copied().any(is_reservable)
         };
         let taken: Vec<_> = judge.taken_back().iter().filter(|taken| !is_for_a_host(taken)).collect();
         ensure!(taken.is_empty(), "taken from their holders: {taken:?}");
@@ -66,14 +67,13 @@ impl Round<'_> {
             })
             .collect();
         let silencings = self.faults.iter().filter(|fault| self.may_silence_a_frontend(**fault)).count();
-        // A frontend that is killed may have told the store nothing of its last Reply.
-        let killed =
-            self.faults.iter().filter(|fault| matches!(fault, Fault::Killed(Node::Frontend(_)))).count();
-        // If neither frontend served, all clients that waited come back within these seconds.
-        let waited =
-            if self.spares_a_frontend() { 0 } else { self.over.saturating_sub(self.began).as_secs() };
-        let clients = UNNOTICED_SECS.max(waited + 1) * u64::from(WORK.newcomers_per_second);
-        let explained = silencings * usize::try_from(clients)? + killed;
+        // A frontend that is killed or paused may have told the store nothing of its last Reply.
+        let is_halted = |fault: &&Fault| {
+            matches!(fault, Fault::Killed(Node::Frontend(_)) | Fault::Paused(Node::Frontend(_)))
+        };
+        let halted = self.faults.iter().filter(is_halted).count();
+        let clients = UNNOTICED_SECS * u64::from(WORK.newcomers_per_second);
+        let explained = silencings * usize::try_from(clients)? + halted;
         ensure!(
             second.len() <= explained,
             "{} second leases, {explained} are explained: {second:#?}",
@@ -124,10 +124,7 @@ impl Round<'_> {
     /// Whether the store may not hear what a frontend promised, while the partner takes over.
     fn may_silence_a_frontend(&self, fault: Fault) -> bool {
         match fault {
-            Fault::Paused(Node::Frontend(_))
-            | Fault::CutOff(Node::Frontend(_))
-            | Fault::Parted(Node::Frontend(_), _)
-            | Fault::Loses(..) => true,
+            Fault::CutOff(Node::Frontend(_)) | Fault::Parted(Node::Frontend(_), _) | Fault::Loses(..) => true,
             // While the store has no leader, it hears nobody.
             _ => self.store_faults() > 0 && FRONTENDS.iter().any(|node| fault.nodes().contains(node)),
         }

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::net::{Ipv6Addr, SocketAddrV6, UdpSocket};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, anyhow, ensure};
 use leasehold::load::client::{Behaviour, Client, Handled, Phase};
+use leasehold::load::judge::Fault;
 use leasehold::load::message::{ClientDuid, MESSAGE_LEN_MAX};
 use leasehold_frontend::codec::encode::Writer;
 use leasehold_frontend::codec::relay::RelayHeader;
@@ -37,6 +38,7 @@ pub(super) fn duid(visitor: u32) -> String {
 /// The thread that plays them. It ends when this is dropped.
 pub(super) struct Visitors {
     is_over: Arc<AtomicBool>,
+    passed_over: Arc<AtomicU64>,
     thread: Option<JoinHandle<Result<()>>>,
 }
 
@@ -50,10 +52,17 @@ impl Visitors {
                 .map(|side| SocketAddrV6::new(lab.near_address(side), SERVER_PORT, 0, 0)),
             link_address: lab.relay_link_address(),
             visits: BTreeMap::new(),
+            passed_over: Arc::default(),
         };
+        let passed_over = Arc::clone(&relay.passed_over);
         let is_over = Arc::new(AtomicBool::new(false));
         let seen = Arc::clone(&is_over);
-        Ok(Self { is_over, thread: Some(std::thread::spawn(move || relay.run(seed, &seen))) })
+        Ok(Self { is_over, passed_over, thread: Some(std::thread::spawn(move || relay.run(seed, &seen))) })
+    }
+
+    /// How many Renews since the last call got another lease, and no word on the one that they named.
+    pub(super) fn take_passed_over(&self) -> u64 {
+        self.passed_over.swap(0, Ordering::Relaxed)
     }
 
     /// Ends them. Fails if one got a wrong answer.
@@ -82,6 +91,7 @@ struct Relay {
     servers: [SocketAddrV6; 2],
     link_address: Ipv6Addr,
     visits: BTreeMap<u32, Visit>,
+    passed_over: Arc<AtomicU64>,
 }
 
 impl Relay {
@@ -137,9 +147,12 @@ impl Relay {
         let answer = answer.map_err(|why| anyhow!("a visitor cannot read its answer: {why:?}"))?;
         let number = answer.client_id.and_then(|duid| ClientDuid::client_of(RUN, duid));
         if let Some(visit) = number.and_then(|number| self.visits.get_mut(&number))
+            && let phase = visit.client.phase()
             && let Handled::Wrong(fault) = visit.client.handle(now(), &BEHAVIOUR, &answer, &mut Vec::new())
         {
-            bail!("a visitor got a wrong answer: {fault:?}");
+            ensure!(fault == Fault::LeaseIgnored, "a visitor got a wrong answer: {fault:?}");
+            // The answer to a Rebind need not mention a lease that is not on record (SV-344).
+            self.passed_over.fetch_add(u64::from(phase != Phase::Rebinding), Ordering::Relaxed);
         }
         Ok(())
     }
