@@ -145,7 +145,8 @@ impl<S: ReplySink> Desk<'_, S> {
             message.kind,
             MessageKind::Solicit | MessageKind::Request | MessageKind::Renew | MessageKind::Rebind
         );
-        takes_turns && self.may_get_two_leases(claimed.at, message)
+        // An Advertise brings a Request at once, and the partner may not know yet that this frontend is back.
+        takes_turns && (message.kind == MessageKind::Solicit || self.may_get_two_leases(claimed.at, message))
             || asks && self.leases.cluster_time_at_most(self.now).is_none()
     }
 

@@ -112,3 +112,11 @@ fn the_renewal_of_a_fixed_lease_does_not_wait() {
     stand_still(&mut lab, 2000);
     assert_eq!(lab.send(Msg::renew().na(1, &[OWN])).expect("a Reply").na().one(), prefix(OWN));
 }
+
+#[test]
+fn nothing_is_offered_before_the_partner_can_know_that_this_frontend_is_back() {
+    let mut lab = Lab::new();
+    stand_still(&mut lab, 2000);
+    assert!(lab.send(Msg::solicit().na(1, &[OWN])).is_none());
+    assert_eq!(lab.commit()[0].na().one(), prefix(OWN));
+}

@@ -140,6 +140,7 @@ fn fo_913_what_was_left_to_a_partner_is_answered_when_the_turn_changes() {
 fn fo_206_a_frontend_that_is_said_not_to_serve_a_link_leaves_it_to_its_partner() {
     let mut lab = Lab::new();
     lab.service("fe-a", true, &[LAN], None);
+    lab.commit();
     assert!(lab.send(Msg::solicit().na(1, &[])).is_none());
     assert_eq!(lab.engine.status(lab.now).parked_messages, 1);
     let answers = lab.service("fe-b", false, &[], None);
@@ -151,8 +152,8 @@ fn fo_206_a_frontend_that_is_said_not_to_serve_a_link_leaves_it_to_its_partner()
     );
     lab.service("fe-b", true, &[], None);
     assert!(lab.send(Msg::solicit().xid([3, 3, 3]).na(1, &[])).is_none());
-    let answers = lab.service("fe-a", true, &[], None);
-    assert_eq!(answers.len(), 1, "it serves again, and so does what it left");
+    lab.service("fe-a", true, &[], None);
+    assert_eq!(lab.commit().len(), 1, "it serves again, and so does what it left");
 }
 
 #[test]
@@ -183,6 +184,7 @@ fn a_relayed_message_is_answered_by_whoever_hears_the_relay() {
     for lab in [&mut a, &mut b] {
         lab.service("fe-a", true, &[], Some(&[]));
         lab.service("fe-b", true, &[], Some(&[]));
+        lab.commit();
     }
     assert!(b.send_relayed(&through_relay()).is_none(), "nobody is known to hear it yet");
     b.service("fe-b", true, &[], Some(&[RELAY]));
