@@ -56,8 +56,12 @@ impl Timing {
     /// rho d, rounded up to a millisecond.
     #[must_use]
     pub fn drift(&self, span: Duration) -> Duration {
-        let ms = span.as_millis().saturating_mul(u128::from(self.rho_ppm)).div_ceil(1_000_000);
-        Duration::from_millis(u64::try_from(ms).unwrap_or(u64::MAX))
+        let parts = span.as_millis().saturating_mul(u128::from(self.rho_ppm));
+        // Each promise comes here, and dividing 128 bits is slow.
+        Duration::from_millis(match u64::try_from(parts) {
+            Ok(parts) => parts.div_ceil(1_000_000),
+            Err(_) => u64::try_from(parts.div_ceil(1_000_000)).unwrap_or(u64::MAX),
+        })
     }
 }
 

@@ -151,9 +151,9 @@ impl<'b> Writer<'b> {
         if OPTION_HEADER_LEN + len_bytes > self.remaining_bytes() {
             return Err(EncodeError::MessageTooLong { limit_bytes: self.limit_bytes });
         }
-        self.raw(&code.to_be_bytes())?;
-        self.raw(&len.to_be_bytes())?;
-        self.raw(data)
+        self.out.extend_from_slice([code, len].map(u16::to_be_bytes).as_flattened());
+        self.out.extend_from_slice(data);
+        Ok(())
     }
 
     /// An option of one octet.
@@ -186,17 +186,14 @@ impl<'b> Writer<'b> {
     /// Begins an IA; leases and status follow, then [`Writer::end_option`].
     pub fn begin_ia(&mut self, kind: IaKind, iaid: u32, timers: Timers) -> Result<(), EncodeError> {
         self.begin_option(ia_option_code(kind))?;
-        self.raw(&iaid.to_be_bytes())?;
-        self.raw(&timers.t1_secs.to_be_bytes())?;
-        self.raw(&timers.t2_secs.to_be_bytes())
+        self.raw([iaid, timers.t1_secs, timers.t2_secs].map(u32::to_be_bytes).as_flattened())
     }
 
     /// Begins an IA Address; options of the lease follow, then [`Writer::end_option`].
     pub fn begin_ia_address(&mut self, address: u128, times: LeaseTimes) -> Result<(), EncodeError> {
         self.begin_option(opt::IA_ADDR)?;
         self.raw(&address.to_be_bytes())?;
-        self.raw(&times.preferred_secs.to_be_bytes())?;
-        self.raw(&times.valid_secs.to_be_bytes())
+        self.raw([times.preferred_secs, times.valid_secs].map(u32::to_be_bytes).as_flattened())
     }
 
     /// Begins an IA Prefix, its host bits cleared (PD-02); options of the lease follow, then [`Writer::end_option`].
@@ -212,8 +209,7 @@ impl<'b> Writer<'b> {
             return Err(EncodeError::BadPrefixLength { len_bits });
         }
         self.begin_option(opt::IA_PREFIX)?;
-        self.raw(&times.preferred_secs.to_be_bytes())?;
-        self.raw(&times.valid_secs.to_be_bytes())?;
+        self.raw([times.preferred_secs, times.valid_secs].map(u32::to_be_bytes).as_flattened())?;
         self.raw(&[len_bits])?;
         self.raw(&(prefix & prefix_mask(len_bits)).to_be_bytes())
     }

@@ -242,7 +242,7 @@ impl<S: ReplySink> Desk<'_, S> {
             host: admitted.host.as_deref(),
             sole_server: at.topology.relationships_on(at.link) == 1,
             duid,
-            client_hash: self.leases.client_hash(link.id, duid),
+            client_hash: admitted.client_hash,
             source: (packet.source, packet.source_port),
             reconfigure: self.exchange.reconfigures.offer(
                 message,

@@ -19,7 +19,7 @@ use super::turn::{Answer, Speaker, Turn, choose_server, decide};
 use crate::codec::{ClientMessage, Discard, IaKind, MessageKind};
 use crate::engine::leases::{IaRef, Service};
 use crate::engine::{Cause, Packet, ReplySink};
-use leasehold_proto::network::Relationship;
+use leasehold_proto::network::{BucketMode, Relationship};
 use leasehold_proto::words::{Iaid, LinkId};
 use std::hash::Hasher as _;
 use std::time::Duration;
@@ -169,12 +169,14 @@ impl<S: ReplySink> Desk<'_, S> {
     pub(super) fn turn_of<'t>(&self, at: LinkAndServer<'t>, client: &[u8], relay: Option<u128>) -> Turn<'t> {
         let (relationship, link) = (at.relationship(), at.link_id());
         let partner = relationship.partner_of(self.leases.frontend());
+        // In hot standby all buckets are the primary's, so the hash is spared.
+        let needs_bucket = relationship.buckets == BucketMode::LoadBalancing || self.trace.is_on();
         Turn {
             relationship,
             partner,
             mine: self.leases.own_service(link, relay),
             partners: partner.map_or(Service::FULL, |partner| self.leases.service_of(partner, link, relay)),
-            bucket: at.topology.bucket_key(at.server).bucket(client),
+            bucket: if needs_bucket { at.topology.bucket_key(at.server).bucket(client) } else { 0 },
             offered: None,
             offered_apart: false,
             elapsed_ms: 0,

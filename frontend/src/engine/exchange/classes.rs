@@ -19,6 +19,8 @@ pub(super) type Classes = SmallVec<[usize; 4]>;
 
 /// What the configuration says of a client.
 pub(super) struct Admitted {
+    /// The hash by which its leases are found.
+    pub(super) client_hash: u64,
     pub(super) host: Option<Arc<Host>>,
     pub(super) classes: Classes,
 }
@@ -98,7 +100,7 @@ impl Audience {
 }
 
 /// The lifetimes that a host and its classes ask for. For each lifetime, the first that sets it counts.
-pub(super) fn lifetimes_of(network: &Network, Admitted { host, classes }: &Admitted) -> LifetimeWish {
+pub(super) fn lifetimes_of(network: &Network, Admitted { host, classes, .. }: &Admitted) -> LifetimeWish {
     let mut wish = host.as_ref().map(|host| host.settings().lifetimes).unwrap_or_default();
     for class in classes.iter().map(|at| &network.classes[*at].lifetimes) {
         wish.preferred = wish.preferred.or(class.preferred);

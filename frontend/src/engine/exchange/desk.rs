@@ -132,7 +132,9 @@ impl<'e, S: ReplySink> Desk<'e, S> {
         validate(message)?;
         validate_sender(message, relay.map_or(packet.source, RelayChain::client_address))?;
         let location = self.locate(sender, occasion)?;
-        let speaker = Speaker::new(message, relay, packet, self.exchange.message_hash);
+        let speaker = Speaker::new(message, relay, packet, |client| {
+            self.leases.client_hash(location.link().id, client)
+        });
         let admitted = self.admit(location, sender, &speaker, occasion)?;
         match self.claim(location, sender, &speaker, occasion)? {
             Some(claimed) => self.answer(claimed, sender, &admitted, occasion),
@@ -194,7 +196,7 @@ impl<'e, S: ReplySink> Desk<'e, S> {
                 speaker.hash,
             )?;
         }
-        Ok(Admitted { host, classes })
+        Ok(Admitted { host, classes, client_hash: speaker.hash })
     }
 
     /// A message to this machine's own address is dropped, or answered with UseMulticast (SV-134, SV-135). A client
@@ -207,7 +209,8 @@ impl<'e, S: ReplySink> Desk<'e, S> {
         let (link, by) = link::choose(topology, received_on, packet, None).ok_or(Discard::NoLink)?;
         let location = Location { topology, link };
         self.trace.tell(|event| traced::link(event, location.link(), by));
-        let speaker = Speaker::new(message, None, packet, self.exchange.message_hash);
+        let speaker =
+            Speaker::new(message, None, packet, |client| self.leases.client_hash(location.link().id, client));
         self.admit(location, sender, &speaker, Occasion::Arrived)?;
         let mut out = Writer::new(self.replies.begin(), reply::PAYLOAD_LEN_MAX);
         legacy::write_use_multicast(message, server_duid, &mut out).map_err(|_| Discard::ReplyTooLong)?;

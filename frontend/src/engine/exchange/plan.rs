@@ -239,6 +239,14 @@ impl Plan {
     ///
     /// Errors: the reason for the silence.
     pub(super) fn settle(&mut self) -> Result<(), Discard> {
+        // Most answers have one lease for each IA.
+        if self
+            .ias
+            .iter()
+            .all(|ia| ia.outcome == IaOutcome::Listed && ia.lines.len() == 1 && ia.status.is_none())
+        {
+            return Ok(());
+        }
         let said = |ia: &IaAnswer| {
             let withdraws = ia.lines.iter().any(|line| line.valid == Lifetime::ZERO);
             match ia.outcome {

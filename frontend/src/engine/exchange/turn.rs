@@ -19,7 +19,7 @@ use crate::engine::{Cause, Packet};
 use leasehold_proto::network::{Answering, BucketMode, Relationship};
 use leasehold_proto::pool::Pool;
 use leasehold_proto::words::{FrontendId, Prefix};
-use siphasher::sip::{SipHasher13, SipHasher24};
+use siphasher::sip::SipHasher24;
 
 /// Number of buckets. Why a power of two that fits an octet: the bucket is the low octet of the hash.
 const BUCKETS: u64 = 256;
@@ -32,22 +32,22 @@ const SPREAD_KEY: (u64, u64) = (0x6c65_6173_6568_6f6c, 0x6420_7370_7265_6164);
 pub(super) struct Speaker<'a> {
     duid: Option<&'a [u8]>,
     address: [u8; 16],
-    /// The hash of its octets, under a secret key.
+    /// The hash of its link and its octets, under a secret key.
     pub(super) hash: u64,
 }
 
 impl<'a> Speaker<'a> {
     /// Finds who sent a message. The address is the innermost peer-address, or the source of a direct message.
-    /// `hasher` has a secret key.
+    /// `hash` is the one by which its leases are found.
     pub(super) fn new(
         message: &ClientMessage<'a>,
         relay: Option<&RelayChain<'_>>,
         packet: &Packet<'_>,
-        hasher: SipHasher13,
+        hash: impl FnOnce(&[u8]) -> u64,
     ) -> Self {
         let address = relay.map_or(packet.source, |chain| chain.innermost().header.peer_address);
         let mut speaker = Self { duid: message.client_id, address: address.octets(), hash: 0 };
-        speaker.hash = hasher.hash(speaker.octets());
+        speaker.hash = hash(speaker.octets());
         speaker
     }
 
