@@ -145,6 +145,12 @@ pub(super) fn draw_network(
         links: vec![link("direct", 1), link("relayed", 2)],
         pools,
         relationships,
+        // For fixed leases on a link without a pool. With the defaults, their hosts would not renew before the run ends.
+        lifetimes: Some(v1::Lifetimes {
+            preferred_secs: spans.preferred_secs,
+            valid_secs: spans.valid_secs,
+            ..Default::default()
+        }),
         timing: Some(v1::Timing { rho_ppm: 1000, flight_ms: 5000, send_ms: 1000 }),
         ..v1::Network::default()
     }

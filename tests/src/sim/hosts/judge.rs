@@ -3,7 +3,6 @@
 use crate::sim::clock::{Nanos, secs};
 use crate::sim::world::{World, note};
 use leasehold_proto::host::{Access, HostEvent, HostKey, Reservation};
-use leasehold_proto::time::LocalTime;
 use leasehold_proto::words::Prefix;
 use leasehold_store::machine::Obstacle;
 use std::sync::Arc;
@@ -141,13 +140,7 @@ impl World {
             machine.time() < lease.valid_until + Duration::from_nanos(RENEWED_WITHIN)
                 && !fitting().any(|c| c.duid == lease.binding.duid.as_bytes())
         });
-        // A fixed lease that was given while its link had no pool has the default lifetimes, so its T1 is hours away.
-        let renews_late = fitting().any(|c| {
-            c.t1 != LocalTime::NEVER
-                && c.t1.saturating_since(c.told_at) > Duration::from_nanos(RENEWED_WITHIN)
-        });
-        let is_wanted =
-            !renews_late && ias().next().is_some() && !fitting().any(|c| c.declined.contains(&prefix));
+        let is_wanted = ias().next().is_some() && !fitting().any(|c| c.declined.contains(&prefix));
         (is_wanted && !is_taken).then_some(false)
     }
 }
