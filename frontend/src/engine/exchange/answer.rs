@@ -65,7 +65,7 @@ impl<S: ReplySink> Desk<'_, S> {
             }
             // The store may answer again before the client would send the message once more.
             (Err(Discard::UnrecordedLease), Some(duid))
-                if matches!(occasion, Occasion::Arrived | Occasion::CaughtUp)
+                if matches!(occasion, Occasion::Arrived | Occasion::CaughtUp { .. })
                     && !self.leases.is_connected() =>
             {
                 let client = self.leases.client_hash(at.link_id(), duid);

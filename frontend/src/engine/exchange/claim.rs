@@ -108,7 +108,7 @@ impl<S: ReplySink> Desk<'_, S> {
                 }
                 (claimed.cause, claimed.went_unanswered) = (Some(Cause::Unhandled), true);
             }
-            Occasion::Arrived | Occasion::CaughtUp | Occasion::JudgedAnew(_) => {
+            Occasion::Arrived | Occasion::CaughtUp { .. } | Occasion::JudgedAnew(_) => {
                 let is_left = matches!(occasion, Occasion::JudgedAnew(_));
                 let relay = relay.map(|_| packet.source.to_bits());
                 let mut turn = self.turn_of(at, speaker.octets(), relay);
@@ -122,7 +122,7 @@ impl<S: ReplySink> Desk<'_, S> {
                 turn.elapsed_ms = message.elapsed_ms();
                 turn.seen_again = match self.exchange.parked.find(claimed.key) {
                     Some((since, Waiting::Partner { .. })) => self.now.saturating_since(since) >= COPY_WITHIN,
-                    _ => false,
+                    _ => occasion == Occasion::CaughtUp { seen_again: true },
                 };
                 if let Occasion::JudgedAnew(left_to) = occasion
                     && turn.partner != Some(left_to)
@@ -151,7 +151,9 @@ impl<S: ReplySink> Desk<'_, S> {
                         return Ok(None);
                     }
                 }
-                if occasion != Occasion::CaughtUp && self.waits_to_catch_up(&claimed, message, packet) {
+                if !matches!(occasion, Occasion::CaughtUp { .. })
+                    && self.waits_to_catch_up(&claimed, message, packet)
+                {
                     return Ok(None);
                 }
                 if self.waits_for_look_up(&claimed, message, packet) {

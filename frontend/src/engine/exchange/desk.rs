@@ -31,7 +31,7 @@ pub(super) enum Occasion<'t> {
     JudgedAnew(&'t FrontendId),
     /// It waited while this frontend caught up with its partner, which is done or has taken too long. It is judged as if
     /// it had just arrived.
-    CaughtUp,
+    CaughtUp { seen_again: bool },
     /// A Release or Decline that was left to the partner for two seconds. If the number that sums up its leases
     /// (`claim`) is still this one, the partner did not act on it, and this frontend answers.
     Unhandled(u64),

@@ -106,7 +106,9 @@ impl<S: ReplySink> Desk<'_, S> {
                     self.counters.discard(Discard::NotOurs);
                     self.exchange.parked.give_back(taken);
                 }
-                Waiting::CatchUp => self.answer_taken(taken, Occasion::CaughtUp),
+                Waiting::CatchUp { seen_again } => {
+                    self.answer_taken(taken, Occasion::CaughtUp { seen_again })
+                }
                 Waiting::LookUp(_) => self.answer_taken(taken, Occasion::LookedUp),
                 Waiting::Decision(_) => self.answer_taken(taken, Occasion::Undecided),
                 Waiting::Sign { read, cause, went_unanswered, .. } => {
@@ -194,7 +196,7 @@ impl<S: ReplySink> Desk<'_, S> {
                             Occasion::JudgedAnew(partner)
                         }
                         Waiting::Range { is_decided, .. } => Occasion::RangeCame { is_decided: *is_decided },
-                        Waiting::CatchUp => Occasion::CaughtUp,
+                        Waiting::CatchUp { seen_again } => Occasion::CaughtUp { seen_again: *seen_again },
                         Waiting::LookUp(_) => Occasion::LookedUp,
                         Waiting::Decision(_) => Occasion::AskedAnew,
                     };

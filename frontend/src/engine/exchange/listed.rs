@@ -158,15 +158,17 @@ fn unrecorded(cx: &Context<'_, '_>, leases: &Leases, ia: IaRef<'_>, prefix: Pref
         Owner::Partner(_) | Owner::Closed if is_autonomous && leases.holder_of(prefix).is_none() => {
             ListedLease::Adoptable
         }
-        // A partner that is only cut off answers this Renew, and the client would have two leases.
-        Owner::Partner(_) if cx.message.kind == MessageKind::Renew && cx.message.elapsed_ms() == 0 => {
-            ListedLease::Doubtful(Discard::UnrecordedLease)
-        }
         // The client had it, and it has become free since. Who owned the range may have given it to this client again,
         // or to another, and cannot be asked. The client gets another one beside it, and not silence for as long as the
         // range is closed.
-        Owner::Partner(_) | Owner::Closed if is_autonomous && leases.has_record_of(ia, prefix) => {
-            ListedLease::PassedOver
+        owner @ (Owner::Partner(_) | Owner::Closed) if is_autonomous && leases.has_record_of(ia, prefix) => {
+            // A partner that is only cut off answers the first Renew, and the client would have two leases.
+            let is_first = cx.message.kind == MessageKind::Renew && cx.message.elapsed_ms() == 0;
+            if is_first && owner != Owner::Closed {
+                ListedLease::Doubtful(Discard::NotOurs)
+            } else {
+                ListedLease::PassedOver
+            }
         }
         // Nobody may promise leases from a range without an owner. But this frontend may not know yet that the range
         // was granted, because it is cut off or the stream is behind.

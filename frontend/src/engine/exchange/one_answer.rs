@@ -133,7 +133,11 @@ impl<S: ReplySink> Desk<'_, S> {
     ) -> bool {
         self.leases.is_catching_up(self.now)
             && self.needs_to_catch_up(claimed, message)
-            && self.park(claimed.key, Waiting::CatchUp, packet)
+            && self.park(
+                claimed.key,
+                Waiting::CatchUp { seen_again: claimed.cause == Some(Cause::SeenAgain) },
+                packet,
+            )
     }
 
     /// Whether a message is to wait while this frontend catches up: the partner may have given the client a lease, or

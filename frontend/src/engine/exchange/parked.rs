@@ -55,7 +55,10 @@ pub(super) enum Waiting {
         went_unanswered: bool,
     },
     /// That this frontend catches up with its partner.
-    CatchUp,
+    CatchUp {
+        /// The client sent it again while it was left to the partner.
+        seen_again: bool,
+    },
     /// A range of one of these pools.
     Range {
         /// A pool of addresses, and one of prefixes.
@@ -74,7 +77,7 @@ impl Waiting {
     const fn time(&self) -> Duration {
         match self {
             Self::Sign { .. } => SIGN_WITHIN,
-            Self::CatchUp => CATCH_UP_WITHIN,
+            Self::CatchUp { .. } => CATCH_UP_WITHIN,
             Self::Range { .. } => RANGE_WITHIN,
             Self::Partner { .. } | Self::LookUp(_) | Self::Decision(_) => PARKED_FOR,
         }
@@ -114,7 +117,7 @@ impl Releasing {
             ) => whom.as_ref().is_none_or(|whom| whom == partner) && on.is_none_or(|on| on == *link),
             // The partner that was asked about the lease may be gone. Then the store is asked to adopt it.
             (Self::LeftTo { .. } | Self::Decisions, Waiting::Decision(_))
-            | (Self::CaughtUp, Waiting::CatchUp)
+            | (Self::CaughtUp, Waiting::CatchUp { .. })
             | (Self::LookUps, Waiting::LookUp(_) | Waiting::Range { .. }) => true,
             (Self::Ranges(pool), Waiting::Range { pools, .. }) => pools.contains(&Some(*pool)),
             _ => false,

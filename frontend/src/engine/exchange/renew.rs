@@ -23,6 +23,10 @@ use leasehold_proto::words::Prefix;
 pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, Discard> {
     let policy = RenewPolicy { when_unknown: WhenUnknown::Create, not_found: NotFound::Withdrawn };
     let mut plan = extend_all(cx, leases, policy)?;
+    // If one IA is left to the partner, all are. After any Reply the client would not send this Renew again.
+    if plan.ias.iter().any(|ia| ia.outcome == IaOutcome::LeftAlone(Discard::NotOurs)) {
+        return Err(Discard::NotOurs);
+    }
     plan.settle()?;
     Ok(plan)
 }

@@ -39,7 +39,7 @@ pub(super) const fn occasion_word(occasion: &Occasion<'_>) -> &'static str {
         Occasion::Arrived => ARRIVED,
         Occasion::JudgedAnew(_) => "judged-anew",
         Occasion::Unhandled(_) => "partner-had-its-time",
-        Occasion::CaughtUp => "caught-up",
+        Occasion::CaughtUp { .. } => "caught-up",
         Occasion::LookedUp => "looked-up",
         Occasion::AskedAnew => "asked-anew",
         Occasion::Decided => "decided",
@@ -82,7 +82,7 @@ pub(super) fn waits(event: &mut TraceEvent, waiting: &Waiting) {
             "sign",
             format!("it came again: perhaps {partner} has answered, which the store is about to say"),
         ),
-        Waiting::CatchUp => {
+        Waiting::CatchUp { .. } => {
             ("catch-up", "this frontend was away: it first reads what happened meanwhile".to_owned())
         }
         Waiting::Range { .. } => ("range", "the store was asked for more addresses or prefixes".to_owned()),

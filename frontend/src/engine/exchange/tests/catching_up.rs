@@ -120,3 +120,12 @@ fn nothing_is_offered_before_the_partner_can_know_that_this_frontend_is_back() {
     assert!(lab.send(Msg::solicit().na(1, &[OWN])).is_none());
     assert_eq!(lab.commit()[0].na().one(), prefix(OWN));
 }
+
+#[test]
+fn a_message_that_came_again_is_not_left_to_the_partner_once_more() {
+    let mut lab = Lab::with("fe-b", network());
+    assert!(lab.send(Msg::solicit().na(1, &[])).is_none());
+    stand_still(&mut lab, 1000);
+    assert!(lab.send(Msg::solicit().na(1, &[])).is_none());
+    assert_eq!(lab.commit().len(), 1);
+}

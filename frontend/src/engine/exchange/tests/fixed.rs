@@ -286,3 +286,11 @@ fn an_empty_value_of_an_inner_relay_does_not_hide_the_outer_relays() {
     let offer = lab.send_relayed(&relayed("2001:db8:1::1", &[(opt::SUBSCRIBER_ID, b"s1")], inner));
     assert_eq!(offer.unwrap().na().one(), prefix(OUTSIDE));
 }
+
+#[test]
+fn r7_cut_off_a_frontend_gives_the_fixed_lease_and_says_nothing_of_an_unknown_one() {
+    let (mut lab, unknown) = (with(&host(DUID, &[OUTSIDE])), "2001:db8:1::6");
+    lab.engine.disconnected(lab.now);
+    let reply = lab.send(Msg::renew().na(1, &[unknown])).unwrap();
+    assert_eq!((reply.na().one(), reply.na().lifetimes_of(unknown)), (prefix(OUTSIDE), None));
+}

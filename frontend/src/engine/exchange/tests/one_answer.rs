@@ -272,8 +272,10 @@ fn r7_a_client_that_got_its_old_address_from_a_lost_partner_gets_another_only_if
         let mut lab = Lab::with("fe-b", network());
         lab.lease(OFFERED, DUID, 1, LeaseState::Free);
         lab.liveness("fe-a", false);
-        assert!(lab.send_patiently(Msg::renew().na(1, &[OFFERED])).is_none());
-        let reply = lab.send(unanswered.na(1, &[OFFERED])).expect("a Reply");
+        let delegated = "2001:db8:8000:100::/56";
+        lab.lease(delegated, DUID, 1, LeaseState::Active);
+        assert!(lab.send_patiently(Msg::renew().na(1, &[OFFERED]).pd(1, &[delegated])).is_none());
+        let reply = lab.send(unanswered.na(1, &[OFFERED]).pd(1, &[delegated])).expect("a Reply");
         assert_ne!(reply.na().one(), prefix(OFFERED));
         assert_eq!(reply.na().lifetimes_of(OFFERED), None, "it may still be the client's");
     }
