@@ -17,9 +17,11 @@ use leasehold_frontend::codec::reply::{ServerMessage, unwrap_relay_reply};
 use leasehold_frontend::codec::wire::{SERVER_PORT, msg, opt};
 use leasehold_frontend::io::clock::now;
 use leasehold_proto::time::LocalTime;
+use leasehold_proto::words::Prefix;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
+use super::network::is_reservable;
 use crate::netns::{Lab, Node, Side};
 
 /// The number in their DUIDs that tells them from the other generated clients.
@@ -151,8 +153,17 @@ impl Relay {
             && let Handled::Wrong(fault) = visit.client.handle(now(), &BEHAVIOUR, &answer, &mut Vec::new())
         {
             ensure!(fault == Fault::LeaseIgnored, "a visitor got a wrong answer: {fault:?}");
-            // The answer to a Rebind need not mention a lease that is not on record (SV-344).
-            self.passed_over.fetch_add(u64::from(phase != Phase::Rebinding), Ordering::Relaxed);
+            // The answer to a Rebind need not mention a lease that is not on record (SV-344). A frontend that is cut off
+            // gives a host its fixed lease, and cannot tell whether another one is still the host's (R7).
+            let given: Vec<Prefix> = answer
+                .ias
+                .iter()
+                .flat_map(|ia| ia.leases())
+                .map(|lease| Prefix::address(lease.bits))
+                .collect();
+            println!("    visitor {number:?}, {phase:?}, got {given:?} and no word on a lease that it named");
+            let is_explained = phase == Phase::Rebinding || given.into_iter().any(is_reservable);
+            self.passed_over.fetch_add(u64::from(!is_explained), Ordering::Relaxed);
         }
         Ok(())
     }
