@@ -5,6 +5,8 @@
 //! second process of the same name can run. A round may be paused between computing and sending, for which R4's last
 //! check is made.
 
+mod life;
+
 use super::claims::Claims;
 use super::clock::{DriftClock, Nanos, ms, secs};
 use super::faults::{Fault, Path};
@@ -182,108 +184,6 @@ fn engine(id: &FrontendId, life: u64, limits: Limits) -> Engine {
 }
 
 impl World {
-    // ---- the process's life
-
-    /// Starts a process without any memory.
-    pub(super) fn front_start(&mut self, slot: usize) {
-        let front = &mut self.fronts[slot];
-        if front.up {
-            return;
-        }
-        front.up = true;
-        front.life += 1;
-        let limits = Limits { updates_per_batch_max: self.plan.updates_per_batch_max, ..Limits::default() };
-        front.engine = engine(&front.id, front.life, limits);
-        front.paused = false;
-        front.clock_stopped_at = None;
-        front.stopping = false;
-        front.exiting = false;
-        front.dialling = false;
-        front.connection = None;
-        front.wake_at = Nanos::MAX;
-        front.inbox.clear();
-        front.sink = Sink::default();
-        front.batches.clear();
-        front.relays.clear();
-        front.health_at = LocalTime::ZERO;
-        front.orders_read = 0;
-        front.orders_read_before = 0;
-        front.registered = Registered::default();
-        self.forget_all_claims(slot);
-        note!(self, "frontend {slot} starts");
-        self.dial_later(slot);
-    }
-
-    /// A process ends, by a crash or by itself: its memory is lost.
-    pub(super) fn front_die(&mut self, slot: usize) {
-        let front = &mut self.fronts[slot];
-        if !front.up {
-            return;
-        }
-        front.up = false;
-        front.life += 1;
-        front.connection = None;
-        self.count_engine(slot);
-        let notice = self.rng.random_range(ms(1)..secs(3));
-        self.break_connections_of_front(slot, notice);
-        note!(self, "frontend {slot} is gone");
-    }
-
-    /// Ends a process at its planned time.
-    pub(super) fn front_exit(&mut self, slot: usize, life: u64) {
-        if self.fronts[slot].life == life && self.fronts[slot].up {
-            self.front_die(slot);
-        }
-        self.ensure_runs(slot);
-    }
-
-    /// Makes sure that one process of a frontend runs, or will start.
-    fn ensure_runs(&mut self, slot: usize) {
-        if !self.fronts[slot].up && !self.fronts[slot ^ 1].up {
-            let delay = self.rng.random_range(ms(100)..secs(5));
-            self.after(delay, Event::FrontStart { slot });
-        }
-    }
-
-    /// Pauses a process for a while; with `stops_clock`, its whole machine with its clock.
-    pub(super) fn front_pause(&mut self, slot: usize, span: Nanos, stops_clock: bool) {
-        let front = &mut self.fronts[slot];
-        if !front.up || front.paused {
-            return;
-        }
-        front.paused = true;
-        front.paused_until = self.now.saturating_add(span);
-        front.clock_stopped_at = stops_clock.then_some(self.now);
-        let life = front.life;
-        note!(self, "frontend {slot} is paused{}", if stops_clock { ", clock and all" } else { "" });
-        self.after(span, Event::FrontResume { slot, life });
-    }
-
-    /// Ends the pause of a process.
-    pub(super) fn front_resume(&mut self, slot: usize, life: u64) {
-        let now = self.now;
-        let front = &mut self.fronts[slot];
-        if front.life != life {
-            return;
-        }
-        front.paused = false;
-        if let Some(since) = front.clock_stopped_at.take() {
-            front.clock.stood_still(since, now);
-            let local = front.clock.local(now);
-            // The shell first notices that its clocks have moved apart by more than a second.
-            if now - since > secs(1) {
-                front.engine.clock_jumped(local);
-            } else {
-                front.behind += Duration::from_nanos(now - since);
-            }
-        }
-        note!(self, "frontend {slot} goes on");
-        self.send_replies(slot);
-        self.front_rounds(slot);
-    }
-
-    // ---- rounds
-
     /// A datagram reaches a frontend's machine.
     pub(super) fn datagram(&mut self, slot: usize, datagram: Datagram) {
         let direct = datagram.interface_index == LINK_INTERFACE;
