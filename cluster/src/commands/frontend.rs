@@ -1,7 +1,6 @@
 //! `leasehold frontend -c FILE`.
 
 use leasehold_frontend::process::{FrontendConfig, FrontendProcess, LockFile, StartError};
-use leasehold_frontend::session::StoreAddress;
 
 use super::{NodeCommand, logging, signals};
 use crate::cli::runtime;
@@ -38,7 +37,7 @@ fn process(file: FrontendFile) -> Result<FrontendConfig, Failure> {
     Ok(FrontendConfig {
         frontend: file.name,
         cluster: file.cluster,
-        stores: file.store.into_iter().map(|address| StoreAddress { name: None, address }).collect(),
+        stores: file.store,
         listen: file.listen,
         interfaces: file.interfaces,
         security,

@@ -9,7 +9,6 @@ use leasehold_proto::words::FrontendId;
 use serde::Serialize;
 
 use crate::io::socket::{RECEIVE_BUFFER_LEN, SERVER_PORT};
-use crate::session::StoreAddress;
 
 /// A frontend's configuration.
 #[derive(Debug, Clone)]
@@ -19,7 +18,7 @@ pub struct FrontendConfig {
     /// The cluster's name, as in all certificates.
     pub cluster: String,
     /// The addresses of store nodes; at least one.
-    pub stores: Vec<StoreAddress>,
+    pub stores: Vec<String>,
     /// The address and port to serve; [`FrontendConfig::LISTEN`] for real service. A single address receives only what
     /// is sent to it, so no clients directly. Port 0 takes any free port. Both are for tests and for serving relays
     /// alone.

@@ -272,7 +272,7 @@ fn check(config: &FrontendConfig) -> Result<(), StartError> {
         return Err(StartError::NoStore);
     }
     for store in &config.stores {
-        endpoint(&store.address)?;
+        endpoint(store)?;
     }
     let Security::Mutual(tls) = &config.security else { return Ok(()) };
     let material = tls.current();

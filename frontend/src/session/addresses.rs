@@ -24,15 +24,14 @@ pub(super) async fn look(config: &SessionConfig, mut state: watch::Receiver<Sess
     tokio::time::sleep(LOOK_AFTER).await;
     for store in &config.stores {
         let has_session =
-            matches!(&*state.borrow(), SessionState::Connected { address, .. } if *address == store.address);
+            matches!(&*state.borrow(), SessionState::Connected { address, .. } if address == store);
         if has_session {
             continue;
         }
         if let Err(end) = open(config, store).await {
             let words = format!(
-                "store address {} in this frontend's file does not answer, though others do: {}. Is it written right, and \
+                "store address {store} in this frontend's file does not answer, though others do: {}. Is it written right, and \
                  does that node run?",
-                store.address,
                 reason_words(&end)
             );
             tracing::warn!("{words}");

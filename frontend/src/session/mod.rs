@@ -31,22 +31,14 @@ use leasehold_proto::words::Epoch;
 pub use line::{FromSession, INBOX_MESSAGES_MAX, Inbox, LINE_MESSAGES_MAX, Line, LineError, inbox};
 pub use task::keep;
 
-/// The address of a store node.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct StoreAddress {
-    /// The node's name, if its certificate must have that name. `None` accepts any store node of the cluster.
-    pub name: Option<String>,
-    /// `HOST:PORT` or `[IPV6]:PORT`.
-    pub address: String,
-}
-
 /// The settings of the session.
 #[derive(Debug, Clone)]
 pub struct SessionConfig {
     /// The cluster's name, as in all its certificates.
     pub cluster: String,
-    /// Store nodes, at least one. Other nodes are tried only if an authenticated node names them.
-    pub stores: Vec<StoreAddress>,
+    /// Store nodes as `HOST:PORT` or `[IPV6]:PORT`, at least one. Other nodes are tried only if an authenticated node
+    /// names them.
+    pub stores: Vec<String>,
     /// How connections are protected.
     pub security: Security,
 }

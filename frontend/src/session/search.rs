@@ -13,8 +13,6 @@
 
 use std::time::Duration;
 
-use super::StoreAddress;
-
 /// The first pause between rounds.
 pub(super) const PAUSE_MIN: Duration = Duration::from_millis(50);
 
@@ -31,7 +29,7 @@ const JUMPS_MAX: u32 = 4;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Step {
     /// Connect to this node.
-    Try(StoreAddress),
+    Try(String),
     /// Wait this long, then ask again.
     Pause(Duration),
 }
@@ -39,14 +37,14 @@ pub(super) enum Step {
 /// The state of the search.
 #[derive(Debug)]
 pub(super) struct Search {
-    stores: Vec<StoreAddress>,
+    stores: Vec<String>,
     /// Whether to try a leader's address that is not configured. Only an authenticated node may name one.
     trusting: bool,
     /// The next node in turn, as a position in `stores`.
     turn: usize,
     tried_this_round: usize,
     jumps_this_round: u32,
-    jump: Option<StoreAddress>,
+    jump: Option<String>,
     /// Some node answered in this round, even if it refused.
     answered: bool,
     /// A node did not know the session and was tried once more. No connection has served since.
@@ -58,7 +56,7 @@ pub(super) struct Search {
 
 impl Search {
     /// Begins a search among these nodes. Without nodes, it only returns pauses.
-    pub(super) fn new(stores: Vec<StoreAddress>, trusting: bool) -> Self {
+    pub(super) fn new(stores: Vec<String>, trusting: bool) -> Self {
         Self {
             stores,
             trusting,
@@ -96,21 +94,19 @@ impl Search {
     pub(super) fn not_leader(&mut self, leader_address: Option<&str>) {
         self.answered = true;
         let Some(address) = leader_address else { return };
-        let known = self.stores.iter().find(|store| store.address == address).cloned();
-        let stranger = || self.trusting.then(|| StoreAddress { name: None, address: address.to_owned() });
-        if let Some(leader) = known.or_else(stranger) {
-            self.jump_to(leader);
+        if self.trusting || self.stores.iter().any(|store| store == address) {
+            self.jump_to(address.to_owned());
         }
     }
 
     /// The node tried last is the right one, but a new connection is needed.
-    pub(super) fn again(&mut self, store: &StoreAddress) {
+    pub(super) fn again(&mut self, store: &str) {
         self.answered = true;
-        self.jump_to(store.clone());
+        self.jump_to(store.to_owned());
     }
 
     /// As [`Search::again`], but only once. If the node still refuses, it is not tried again for a while.
-    pub(super) fn once_more(&mut self, store: &StoreAddress) {
+    pub(super) fn once_more(&mut self, store: &str) {
         if std::mem::replace(&mut self.asked_again, true) {
             self.turned_away(store);
         } else {
@@ -119,12 +115,12 @@ impl Search {
     }
 
     /// The node leads, but refuses this frontend.
-    pub(super) fn turned_away(&mut self, store: &StoreAddress) {
-        self.turned_away.push(store.address.clone());
+    pub(super) fn turned_away(&mut self, store: &str) {
+        self.turned_away.push(store.to_owned());
     }
 
     /// A connection to this node served for a while and then broke.
-    pub(super) fn broke_after_service(&mut self, store: &StoreAddress) {
+    pub(super) fn broke_after_service(&mut self, store: &str) {
         if let Some(at) = self.stores.iter().position(|other| other == store) {
             self.turn = (at + 1) % self.stores.len();
         }
@@ -141,8 +137,8 @@ impl Search {
         self.jump = None;
     }
 
-    fn jump_to(&mut self, store: StoreAddress) {
-        if self.jumps_this_round < JUMPS_MAX && !self.turned_away.contains(&store.address) {
+    fn jump_to(&mut self, store: String) {
+        if self.jumps_this_round < JUMPS_MAX && !self.turned_away.contains(&store) {
             self.jumps_this_round += 1;
             self.jump = Some(store);
         }
@@ -153,17 +149,13 @@ impl Search {
 mod tests {
     use super::*;
 
-    fn store(address: &str) -> StoreAddress {
-        StoreAddress { name: None, address: address.to_owned() }
-    }
-
     fn search(trusting: bool) -> Search {
-        Search::new(vec![store("a:1"), store("b:1"), store("c:1")], trusting)
+        Search::new(["a:1", "b:1", "c:1"].map(String::from).into(), trusting)
     }
 
     fn tried(search: &mut Search) -> Option<String> {
         match search.step(u32::MAX) {
-            Step::Try(store) => Some(store.address),
+            Step::Try(store) => Some(store),
             Step::Pause(_) => None,
         }
     }
@@ -218,7 +210,7 @@ mod tests {
     fn a_lost_leader_is_tried_last_and_at_once() {
         let mut search = search(true);
         assert_eq!(tried(&mut search).unwrap(), "a:1");
-        search.broke_after_service(&store("a:1"));
+        search.broke_after_service("a:1");
         let round: Vec<_> = (0..3).map(|_| tried(&mut search).unwrap()).collect();
         assert_eq!(round, ["b:1", "c:1", "a:1"]);
     }
@@ -231,7 +223,7 @@ mod tests {
             let mut asked = Vec::new();
             while let Some(node) = tried(&mut search) {
                 match node.as_str() {
-                    "a:1" => search.turned_away(&store("a:1")),
+                    "a:1" => search.turned_away("a:1"),
                     _ => search.not_leader(Some("a:1")),
                 }
                 asked.push(node);
@@ -251,7 +243,7 @@ mod tests {
             while let Some(node) = tried(&mut search) {
                 asked += 1;
                 match node.as_str() {
-                    "a:1" => search.once_more(&store("a:1")),
+                    "a:1" => search.once_more("a:1"),
                     _ => search.not_leader(Some("a:1")),
                 }
             }

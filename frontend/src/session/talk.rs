@@ -2,7 +2,7 @@
 //!
 //! Owns the steps of one connection, its time limits, and the checked conversion of messages in both directions. Does
 //! not decide where to connect next (`search`), nor what a message means, with two exceptions: Refused ends a
-//! connection, and Welcome makes it count. In: a [`StoreAddress`]. Out: [`FromSession`]s, and a [`ConnectionResult`].
+//! connection, and Welcome makes it count. In: the node's address. Out: [`FromSession`]s, and a [`ConnectionResult`].
 //! Invariants: the packet thread is told `Disconnected` exactly if it was told `Connected`. Time limits count only
 //! while this side waits for the store, not while it waits for the packet thread.
 
@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use leasehold_proto::convert::ConvertError;
-use leasehold_proto::identity::Role;
 use leasehold_proto::session::{FromStore, RefusalReason, Refused, StoreEvent, ToStore};
 use leasehold_proto::tls::{ExpectedServer, connector, endpoint};
 use leasehold_proto::v1;
@@ -23,7 +22,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::line::{FromSession, Inbox, LineEnd, PacketThreadGone, line};
-use super::{SessionConfig, SessionState, StoreAddress};
+use super::{SessionConfig, SessionState};
 
 /// Time to connect, handshake included. Why shorter than elsewhere: there are other nodes to try.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -88,7 +87,7 @@ pub(super) struct ConnectionResult {
 /// Connects to a node and carries messages until the connection ends.
 pub(super) async fn talk(
     config: &SessionConfig,
-    store: &StoreAddress,
+    store: &str,
     inbox: &Inbox,
     state: &watch::Sender<SessionState>,
 ) -> ConnectionResult {
@@ -103,10 +102,9 @@ pub(super) async fn talk(
 pub(super) type Client = FrontendSessionClient<tonic::transport::Channel>;
 
 /// Connects to a node and checks only that it is the right store node. Sends no message yet.
-pub(super) async fn open(config: &SessionConfig, store: &StoreAddress) -> Result<Client, End> {
-    let expected =
-        ExpectedServer { cluster: config.cluster.clone(), role: Role::Store, name: store.name.clone() };
-    let endpoint = endpoint(&store.address)
+pub(super) async fn open(config: &SessionConfig, store: &str) -> Result<Client, End> {
+    let expected = ExpectedServer::any_store(config.cluster.clone());
+    let endpoint = endpoint(store)
         .map_err(|error| End::Unreachable(error.to_string()))?
         .initial_stream_window_size(WINDOW_LEN)
         .initial_connection_window_size(WINDOW_LEN);
@@ -125,7 +123,7 @@ pub(super) async fn open(config: &SessionConfig, store: &StoreAddress) -> Result
 /// Runs the stream. Tells the packet thread of its beginning and its end.
 async fn converse(
     client: Client,
-    store: &StoreAddress,
+    store: &str,
     inbox: &Inbox,
     state: &watch::Sender<SessionState>,
     welcomed_at: &mut Option<Instant>,
@@ -148,7 +146,7 @@ async fn converse(
 async fn exchange(
     mut client: Client,
     line_end: LineEnd,
-    store: &StoreAddress,
+    store: &str,
     inbox: &Inbox,
     state: &watch::Sender<SessionState>,
     welcomed_at: &mut Option<Instant>,
@@ -194,11 +192,10 @@ async fn exchange(
                 *welcomed_at = Some(Instant::now());
                 let (epoch, resumed) = (welcome.epoch, welcome.resumed);
                 tracing::info!(
-                    "connected to the store at {}{}",
-                    store.address,
+                    "connected to the store at {store}{}",
                     if resumed { ", and goes on where it was" } else { "" }
                 );
-                state.send_replace(SessionState::Connected { address: store.address.clone(), epoch });
+                state.send_replace(SessionState::Connected { address: store.to_owned(), epoch });
             }
             FromStore::Refused(refusal) => refused = Some(refusal.clone()),
             _ => {}

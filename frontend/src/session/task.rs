@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::line::Inbox;
 use super::search::{Search, Step};
 use super::talk::{ConnectionResult, End, reason_words, talk};
-use super::{SessionConfig, SessionState, StoreAddress, addresses};
+use super::{SessionConfig, SessionState, addresses};
 
 /// If a connection served at least this long, the search starts afresh when it breaks. After a shorter one the pauses
 /// go on growing.
@@ -61,7 +61,7 @@ async fn keep_up(config: &SessionConfig, inbox: Inbox, state: watch::Sender<Sess
 }
 
 /// Tells the search how a connection ended.
-fn judge(search: &mut Search, store: &StoreAddress, talked: &ConnectionResult) {
+fn judge(search: &mut Search, store: &str, talked: &ConnectionResult) {
     if talked.served.is_some_and(|served| served >= SERVICE_MIN) {
         search.broke_after_service(store);
     }
@@ -93,12 +93,11 @@ struct Complaints {
 const PROBLEMS_MAX: usize = 16;
 
 impl Complaints {
-    fn note(&mut self, store: &StoreAddress, talked: &ConnectionResult) {
+    fn note(&mut self, store: &str, talked: &ConnectionResult) {
         let reason = reason_words(&talked.end);
         if talked.served.is_some() {
             tracing::warn!(
-                "lost the connection to the store at {}: {reason}. This frontend serves on, and looks for another node",
-                store.address
+                "lost the connection to the store at {store}: {reason}. This frontend serves on, and looks for another node"
             );
             *self = Self {
                 since: Some(Instant::now()),
@@ -106,11 +105,11 @@ impl Complaints {
                 problems: BTreeMap::new(),
             };
         } else {
-            tracing::debug!("store node {} did not take the session: {reason}", store.address);
+            tracing::debug!("store node {store} did not take the session: {reason}");
             self.since.get_or_insert_with(Instant::now);
         }
-        if self.problems.len() < PROBLEMS_MAX || self.problems.contains_key(&store.address) {
-            self.problems.insert(store.address.clone(), reason);
+        if self.problems.len() < PROBLEMS_MAX || self.problems.contains_key(store) {
+            self.problems.insert(store.to_owned(), reason);
         }
     }
 

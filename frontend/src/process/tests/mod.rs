@@ -14,11 +14,10 @@ use leasehold_proto::tls::Security;
 use leasehold_proto::words::FrontendId;
 
 use super::{FrontendConfig, FrontendProcess, FrontendStatus, LockFile, Overload, Running};
-use crate::session::StoreAddress;
 use crate::session::tests::PATIENCE;
 
 fn config(stores: &[&str]) -> FrontendConfig {
-    let stores = stores.iter().map(|address| StoreAddress { name: None, address: (*address).to_owned() });
+    let stores = stores.iter().map(|address| (*address).to_owned());
     FrontendConfig {
         frontend: FrontendId::new("fe-a").unwrap(),
         cluster: "test".to_owned(),

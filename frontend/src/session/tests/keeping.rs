@@ -143,7 +143,7 @@ async fn a_store_address_that_is_written_wrong_is_told_though_another_answers() 
     let stores = [store.address.clone(), dead.clone(), "127.0.0.1:nonsense".to_owned()];
     let config = SessionConfig {
         cluster: "test".to_owned(),
-        stores: stores.iter().map(|a| StoreAddress { name: None, address: a.clone() }).collect(),
+        stores: stores.to_vec(),
         security: Security::InsecureLoopback,
     };
     let connected = SessionState::Connected { address: store.address.clone(), epoch: Epoch(1) };

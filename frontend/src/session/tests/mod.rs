@@ -15,7 +15,7 @@ use leasehold_proto::words::{Epoch, FrontendId, LogIndex, UpdateSeq};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-use super::{FromSession, Inbox, Line, SessionConfig, SessionState, StoreAddress, inbox, keep};
+use super::{FromSession, Inbox, Line, SessionConfig, SessionState, inbox, keep};
 use crate::io::Waker;
 use fake_store::{Call, FakeStore};
 
@@ -37,10 +37,9 @@ struct Kept {
 fn keep_with(stores: &[String]) -> Kept {
     let (inbox, from_session): (Inbox, _) = inbox(Waker::new().unwrap());
     let (sender, state) = watch::channel(SessionState::Searching { problem: None });
-    let stores = stores.iter().map(|address| StoreAddress { name: None, address: address.clone() });
     let config = SessionConfig {
         cluster: "test".to_owned(),
-        stores: stores.collect(),
+        stores: stores.to_vec(),
         security: Security::InsecureLoopback,
     };
     Kept { from_session, state, task: tokio::spawn(keep(config, inbox, sender)) }

@@ -25,7 +25,7 @@ use crate::disks::Disks;
 use crate::interop::{Deployment, Setup};
 use crate::netns::{Lab, Node, Side, wait_until};
 use fault::Fault;
-use network::Network;
+use network::DrawnNetwork;
 use verdict::Round;
 use visitors::Visitors;
 
@@ -73,7 +73,7 @@ struct Life<'lab> {
     /// Dropped before the site: a process that writes to a frozen disk cannot be killed.
     disks: Disks,
     site: Site<'lab>,
-    network: Network,
+    network: DrawnNetwork,
     /// The network's version when the round began.
     version: u64,
 }
@@ -85,7 +85,7 @@ struct Life<'lab> {
 /// cluster does not come back.
 pub fn live(lab: &Lab, seed: u64, rounds: u64, tally: &mut Tally) -> Result<()> {
     let mut rng = SmallRng::seed_from_u64(seed);
-    let mut life = Life::start(lab, Network::draw(&mut rng))?;
+    let mut life = Life::start(lab, DrawnNetwork::draw(&mut rng))?;
     let visitors = Visitors::start(lab, seed)?;
     for round in 0..rounds {
         let faults =
@@ -114,7 +114,7 @@ pub fn live(lab: &Lab, seed: u64, rounds: u64, tally: &mut Tally) -> Result<()> 
 }
 
 impl<'lab> Life<'lab> {
-    fn start(lab: &'lab Lab, network: Network) -> Result<Self> {
+    fn start(lab: &'lab Lab, network: DrawnNetwork) -> Result<Self> {
         let folders = STORES.into_iter().map(|node| Deployment::data_folder(lab, node));
         let disks = Disks::mount(&folders.collect::<Result<Vec<_>>>()?)?;
         let mut wrapped = Vec::new();

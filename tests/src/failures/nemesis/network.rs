@@ -26,7 +26,7 @@ pub(super) fn is_reservable(lease: Prefix) -> bool {
 
 /// What is drawn for a cluster, and what edits have changed since.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Network {
+pub(super) struct DrawnNetwork {
     is_balanced: bool,
     /// The lengths of the prefixes that make up the pools of the link `lan`.
     address_bits: u8,
@@ -56,7 +56,7 @@ impl Edit {
         [Self::Doubled, Self::Renamed, Self::RangeSize, Self::Buckets, Self::Times];
 }
 
-impl Network {
+impl DrawnNetwork {
     pub(super) fn draw(rng: &mut impl Rng) -> Self {
         Self {
             is_balanced: rng.random(),

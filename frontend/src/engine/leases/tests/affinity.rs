@@ -10,7 +10,7 @@ const STEP_MS: u64 = HOUR;
 
 /// One slot as the model knows it.
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Place {
+enum ModelSlot {
     Held(u8),
     /// When it was freed, and its last client.
     Freed(u64, u8),
@@ -47,7 +47,7 @@ fn ready(allocator: v1::Allocator) -> Bench {
 }
 
 fn run(b: &mut Bench, steps: &[Step], in_order: bool) {
-    let mut model: BTreeMap<Prefix, Place> = BTreeMap::new();
+    let mut model: BTreeMap<Prefix, ModelSlot> = BTreeMap::new();
     let all = || (0..16).map(address);
     for step in steps {
         match *step {
@@ -56,12 +56,13 @@ fn run(b: &mut Bench, steps: &[Step], in_order: bool) {
                 b.settle();
             }
             Step::Free(client) => {
-                let held = model.iter().find(|(_, place)| **place == Place::Held(client)).map(|(p, _)| *p);
+                let held =
+                    model.iter().find(|(_, place)| **place == ModelSlot::Held(client)).map(|(p, _)| *p);
                 if let Some(prefix) = held {
                     b.settle();
                     let record = b.record(prefix, client, LeaseState::Free, ClusterTime::ZERO);
                     b.lease(&record);
-                    model.insert(prefix, Place::Freed(b.ms, client));
+                    model.insert(prefix, ModelSlot::Freed(b.ms, client));
                 }
             }
             Step::Regrant => {
@@ -72,17 +73,17 @@ fn run(b: &mut Bench, steps: &[Step], in_order: bool) {
                 b.settle();
             }
             Step::Ask(client) => {
-                if model.values().any(|place| *place == Place::Held(client)) {
+                if model.values().any(|place| *place == ModelSlot::Held(client)) {
                     continue;
                 }
                 b.settle();
                 b.leases.batch_begin(b.now());
                 let is_kept = |prefix: &Prefix| match model.get(prefix) {
-                    Some(Place::Freed(at, _)) => b.ms < at + u64::from(AFFINITY_SECS) * 1000,
+                    Some(ModelSlot::Freed(at, _)) => b.ms < at + u64::from(AFFINITY_SECS) * 1000,
                     _ => false,
                 };
-                let is_held = |prefix: &Prefix| matches!(model.get(prefix), Some(Place::Held(_)));
-                let is_own = |prefix: &Prefix| matches!(model.get(prefix), Some(Place::Freed(_, last)) if *last == client);
+                let is_held = |prefix: &Prefix| matches!(model.get(prefix), Some(ModelSlot::Held(_)));
+                let is_own = |prefix: &Prefix| matches!(model.get(prefix), Some(ModelSlot::Freed(_, last)) if *last == client);
                 let own: Vec<Prefix> = all().filter(is_own).collect();
                 let common: Vec<Prefix> = all().filter(|p| !is_held(p) && !is_kept(p)).collect();
                 let kept: Vec<Prefix> = all().filter(is_kept).collect();
@@ -98,7 +99,7 @@ fn run(b: &mut Bench, steps: &[Step], in_order: bool) {
                         if in_order && is_new {
                             assert_eq!(Some(&given.prefix), fit.first());
                         }
-                        model.insert(given.prefix, Place::Held(client));
+                        model.insert(given.prefix, ModelSlot::Held(client));
                     }
                     None => assert!(fit.is_empty(), "{fit:?} was there"),
                 }
