@@ -93,10 +93,10 @@ impl<S: ReplySink> Desk<'_, S> {
         while self.counters.parked_answered < answered_max
             && let Some(taken) = self.exchange.parked.take_due(self.now)
         {
-            match taken.waiting {
+            let occasion = match taken.waiting {
                 // Without a connection to the store, this frontend does not know what the partner did.
                 Waiting::Partner { to_end: Some(leases), .. } if self.leases.is_connected() => {
-                    self.answer_taken(taken, Occasion::Unhandled(leases));
+                    Occasion::Unhandled(leases)
                 }
                 Waiting::Partner { .. } => {
                     if self.trace.is_on() {
@@ -105,19 +105,19 @@ impl<S: ReplySink> Desk<'_, S> {
                     }
                     self.counters.discard(Discard::NotOurs);
                     self.exchange.parked.give_back(taken);
+                    continue;
                 }
-                Waiting::CatchUp { seen_again } => {
-                    self.answer_taken(taken, Occasion::CaughtUp { seen_again })
-                }
-                Waiting::LookUp(_) => self.answer_taken(taken, Occasion::LookedUp),
-                Waiting::Decision(_) => self.answer_taken(taken, Occasion::Undecided),
+                Waiting::CatchUp { seen_again } => Occasion::CaughtUp { seen_again },
+                Waiting::LookUp(_) => Occasion::LookedUp,
+                Waiting::Decision(_) => Occasion::Undecided,
                 Waiting::Sign { read, cause, went_unanswered, .. } => {
-                    self.answer_taken(taken, Occasion::NoSign { read, cause, went_unanswered });
+                    Occasion::NoSign { read, cause, went_unanswered }
                 }
-                Waiting::Range { is_decided, .. } => {
-                    self.answer_taken(taken, Occasion::NoRange { is_decided })
-                }
-            }
+                Waiting::Range { is_decided, .. } => Occasion::NoRange { is_decided },
+            };
+            self.judge_taken(&taken, occasion);
+            // It is never put back: it would be due again at once, and this loop would not end.
+            self.exchange.parked.give_back(taken);
         }
     }
 
@@ -220,11 +220,22 @@ impl<S: ReplySink> Desk<'_, S> {
     }
 
     fn answer_taken(&mut self, taken: Taken, occasion: Occasion<'_>) {
+        if self.judge_taken(&taken, occasion) {
+            self.exchange.parked.put_back(taken);
+        } else {
+            self.exchange.parked.give_back(taken);
+        }
+    }
+
+    /// Answers a message if it can be answered now. Returns whether it is to wait on as before.
+    fn judge_taken(&mut self, taken: &Taken, occasion: Occasion<'_>) -> bool {
+        let next_serial = self.exchange.parked.serials().end;
         match self.look_at(&taken.packet(), occasion) {
             Some(Handled::Answered { .. } | Handled::Held) => self.counters.parked_answered += 1,
-            Some(Handled::Parked) => return self.exchange.parked.put_back(taken),
+            // A new copy takes its place, even under another key: the key changes with the number of the link.
+            Some(Handled::Parked) => return self.exchange.parked.serials().end == next_serial,
             None => {}
         }
-        self.exchange.parked.give_back(taken);
+        false
     }
 }

@@ -1,8 +1,8 @@
 //! A frontend that was away reads what its partner did before it gives a first lease.
 
 use super::fixed::{host, reserve};
-use super::lab::{LAN, SERVER_DUID, network, prefix};
-use super::message::DUID;
+use super::lab::{LAN, SERVER_DUID, checked, network, prefix};
+use super::message::{DUID, relayed};
 use super::{Lab, Msg};
 use crate::codec::wire::msg;
 use leasehold_proto::host::{Access, FixedBounds, Host, HostEvent, Reservation};
@@ -128,4 +128,22 @@ fn a_message_that_came_again_is_not_left_to_the_partner_once_more() {
     stand_still(&mut lab, 1000);
     assert!(lab.send(Msg::solicit().na(1, &[])).is_none());
     assert_eq!(lab.commit().len(), 1);
+}
+
+#[test]
+fn a_message_whose_link_gets_another_number_while_it_waits_is_answered_once() {
+    let mut lab = Lab::new();
+    stand_still(&mut lab, 2000);
+    let request = Msg::request().na(1, &[PARTNERS]).elapsed_ms(1500);
+    assert!(lab.send_relayed(&relayed("2001:db8:1::1", &[], request)).is_none());
+    let mut wire = network();
+    wire.version = 2;
+    (wire.links[0].id, wire.links[1].id) = (7, 8);
+    lab.event(StoreEvent::Network(checked(wire)));
+    let mut answers = lab.commit().len();
+    assert_eq!(lab.engine.status(lab.now).parked_messages, 1, "it waits for a sign");
+    for _ in 0..30 {
+        answers += lab.wait(100).len();
+    }
+    assert_eq!((answers, lab.engine.status(lab.now).parked_messages), (1, 0));
 }
