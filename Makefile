@@ -15,10 +15,15 @@ NEMESIS_ROUNDS ?=
 NEMESIS_SEED ?=
 FUZZ_SECS ?= 3600
 UNIT := nextest run --locked --workspace --lib --test contract --test service
-WHOLE := nextest run --release --locked --workspace --test '*' --profile whole
+# For tests, the workspace's own crates are compiled with less effort than for the program. Dependencies are the same.
+QUICKER := --config profile.release.debug=false --config profile.release.package.leasehold.opt-level=1 \
+	--config profile.release.package.leasehold-frontend.codegen-units=16
+OWN_TARGETS := soak latency nemesis sabotage
+WHOLE_TESTS := $(filter-out $(OWN_TARGETS),$(basename $(notdir $(wildcard tests/tests/* cluster/tests/*))))
+WHOLE := nextest run --release --locked --workspace $(QUICKER) $(addprefix --test ,$(WHOLE_TESTS)) --profile whole
 # The rules can be switched off only in a build of its own, never in the program: tests/Cargo.toml says why. All members are
 # named, so that dependencies have the features that they have everywhere.
-SWITCHES := --release --locked --workspace --no-default-features --features leasehold-tests/sabotage --test sabotage
+SWITCHES := --locked --workspace --no-default-features --features leasehold-tests/sabotage --test sabotage
 BUILDING := build test unit whole sabotage soak nemesis fuzz lint bench
 
 .PHONY: help demo clean tools report $(BUILDING)
@@ -67,7 +72,7 @@ test:
 
 tools:
 	@scripts/tool.sh cargo-nextest 0.9.143
-	@scripts/tool.sh cargo-deny 0.20.2
+	@scripts/tool.sh cargo-deny 0.20.2 0.19.0
 
 lint: tools
 	scripts/check-source.sh
@@ -88,7 +93,7 @@ whole: tools
 	cargo $(WHOLE)
 
 sabotage: tools
-	cargo nextest run $(SWITCHES) --profile sabotage
+	cargo nextest run --release $(SWITCHES) $(QUICKER) --profile sabotage
 
 report:
 	@scripts/test-report.sh

@@ -33,9 +33,15 @@ if [ ! -d "$work" ]; then
     done
     mv "$work.new" "$work"
 fi
+# The tests put little load on it, so its own crates are not optimised: that takes a fifth of the time.
+quickly=(--config profile.release.debug=false)
+for crate in leasehold leasehold-{proto,store,frontend,tests}; do
+    quickly+=(--config "profile.release.package.$crate.opt-level=0")
+done
 (
     cd "$work/source" &&
-        "${CARGO:-cargo}" build --release --locked --workspace --bins --test features --target-dir "$work/target" 9>&-
+        "${CARGO:-cargo}" build "${quickly[@]}" --release --locked --workspace --bins --test features \
+            --target-dir "$work/target" 9>&-
 ) >&2 || { echo "needs the program of $commit, which cannot be built"; exit 1; }
 mv "$work/target/release/leasehold" "$program"
 rm -rf "$work"

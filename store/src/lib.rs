@@ -11,9 +11,14 @@
 //! Only `raft` knows openraft, only `rocks` RocksDB, only `service` reads a clock. The crate knows nothing of DHCPv6
 //! packets, and never imports the frontend.
 
+#![cfg_attr(feature = "sabotage", allow(dead_code, reason = "the shells that use it are left out"))]
+
 pub mod hub;
 pub mod machine;
+#[cfg(not(feature = "sabotage"))]
 pub mod raft;
+#[cfg(not(feature = "sabotage"))]
 pub mod rocks;
 pub mod row;
+#[cfg(not(feature = "sabotage"))]
 pub mod service;
