@@ -126,6 +126,24 @@ impl Header {
             .map(|(title, _)| title.trim())
     }
 
+    /// A warning if a line above the header looks like a host, as after a sort that took the header along.
+    pub(super) fn hosts_above(&self, text: &str) -> Option<String> {
+        let is_host = |line: &str| {
+            let cells: Vec<&str> = line.split(char::from(self.separator)).collect();
+            let names_client = |(key, cell): (&Option<&str>, &&str)| {
+                key.is_some_and(|key| KNOWN_BY.contains(&key)) && cell.contains(|c: char| c.is_ascii_digit())
+            };
+            !line.starts_with('#')
+                && cells.len() == self.keys.len()
+                && cells.len() > 1
+                && self.keys.iter().zip(&cells).any(names_client)
+        };
+        let line = text[..self.at].lines().position(is_host)? + 1;
+        Some(format!(
+            "line {line} stands above the header and is not read: if it is a host, move the header to the top"
+        ))
+    }
+
     /// A warning for each column with a title that is not read.
     pub(super) fn ignored(&self) -> impl Iterator<Item = String> {
         let unread = self

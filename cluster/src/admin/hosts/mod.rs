@@ -7,6 +7,7 @@ mod columns;
 mod list;
 mod names;
 mod sheet;
+mod units;
 pub(super) mod waits;
 
 #[cfg(test)]

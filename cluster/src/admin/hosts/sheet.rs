@@ -12,6 +12,7 @@ use prost::Message;
 
 use super::columns::{COLUMNS, Header, reader};
 use super::names;
+use super::units::with_unit;
 use crate::config::{HostNotation, host_cell, spreadsheet_text};
 
 /// The longest file, in octets: 256 for each host that a store can keep.
@@ -64,7 +65,7 @@ impl<'t> Sheet<'t> {
             at: 0,
             line: 1,
             names: HashMap::new(),
-            about_file: header.ignored().chain(guess).collect(),
+            about_file: header.ignored().chain(header.hosts_above(text)).chain(guess).collect(),
             about_rows: BTreeMap::new(),
             header,
         })
@@ -144,13 +145,12 @@ impl<'t> Sheet<'t> {
                     .to_owned(),
             );
         }
-        let cells = self
-            .header
-            .keys
-            .iter()
-            .zip(record)
-            .filter_map(|(key, cell)| Some(((*key)?, value((*key)?, cell)?)));
-        let mut cells: Vec<(&str, &str)> = cells.collect();
+        let mut cells = Vec::new();
+        for ((key, title), cell) in self.header.keys.iter().zip(&self.header.titles).zip(record) {
+            if let Some((key, text)) = key.and_then(|key| Some((key, value(key, cell)?))) {
+                cells.push((key, with_unit(key, title, text)?));
+            }
+        }
         if ["duid", "link_layer"].iter().all(|wanted| cells.iter().any(|(key, _)| key == wanted)) {
             cells.retain(|(key, _)| *key != "link_layer");
             self.note("both", "has a DUID and a hardware address: the host is known by the DUID");

@@ -150,7 +150,7 @@ fn addresses_under_an_unknown_title_are_not_dropped() {
         "{refused:?}"
     );
     for title in ["Feste IPv6", "Server IP", "Routed subnet"] {
-        assert_eq!(read(&format!("mac,IP,{title}\n525400000001,,2001:db8::9\n")).1.len(), 1, "{title}");
+        assert_eq!(read(format!("mac,IP,{title}\n525400000001,,2001:db8::9\n")).1.len(), 1, "{title}");
     }
     assert_eq!(read("mac,Server IP\n525400000001,2001:db8::9\n").1.len(), 1);
     let with_subnet =
@@ -162,8 +162,43 @@ fn addresses_under_an_unknown_title_are_not_dropped() {
 #[test]
 fn two_stray_quotation_marks_do_not_swallow_rows_in_silence() {
     let warns = |rows: &str| {
-        format!("{:?}", read(&format!("name,mac,notes\n{rows}")).2).contains("one row of 2 lines")
+        format!("{:?}", read(format!("name,mac,notes\n{rows}")).2).contains("one row of 2 lines")
     };
     assert!(warns("a,525400000001,\"27 inch\nb,525400000002,24\"\n"));
     assert!(!warns("a,525400000001,\"first floor,\nleft\"\n"));
+}
+
+#[test]
+fn a_unit_in_a_title_counts() {
+    let table = |title: &str, cell: &str| read(format!("mac,{title}\n525400000001,{cell}\n"));
+    for (title, cell, secs) in [
+        ("Lease time (hours)", "24", 86_400),
+        ("valid_lifetime (in days)", "7", 604_800),
+        ("valid lifetime [min]", "720", 43_200),
+        ("Lease time (valid)", "600", 600),
+        ("Lease time (s)", "600", 600),
+        ("Lease time (hours)", "90m", 5400),
+    ] {
+        assert_eq!(table(title, cell).0[0].valid_lifetime_secs, secs, "{title}");
+    }
+    for title in ["Lease time (Stunden)", "Lease time (weeks)", "Lease time (max 30 days)"] {
+        assert!(table(title, "24").1[0].contains("the unit of 24 is not clear"), "{title}");
+    }
+    assert_eq!(table("Interface ID (hex)", "0a:0b").0[0].interface_id, [10, 11]);
+    assert_eq!(table("Remote ID (hex)", "9:0a0b").0[0].remote_id, [0, 0, 0, 9, 10, 11]);
+    for (title, cell) in [
+        ("Remote ID (hex)", "00:00:00:09:0a:0d"),
+        ("Interface ID (text)", "0x10"),
+        ("Interface ID (base64)", "YWJj"),
+        ("Lease time (preferred)", "1h"),
+    ] {
+        assert!(table(title, cell).1[0].starts_with(&format!("2: column `{title}`: ")), "{title}");
+    }
+}
+
+#[test]
+fn a_host_above_the_header_is_not_left_out_in_silence() {
+    let (hosts, _, notes) = read("Printers 2026,\na,525400000001\nname,mac\nz,525400000002\n");
+    assert_eq!((hosts.len(), notes.len()), (1, 1));
+    assert!(notes[0].contains("line 2 stands above the header"), "{notes:?}");
 }
