@@ -132,6 +132,7 @@ fn engine() -> Engine {
                 frontend: Some(frontend.clone()),
                 closed: false,
                 fresh: true,
+                replaced: false,
             })
         })
         .collect();

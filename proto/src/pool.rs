@@ -218,6 +218,8 @@ pub struct Pool {
     pub in_order: bool,
     /// How long a freed lease is kept for the client that had it, as long as other slots are free.
     pub affinity: Duration,
+    /// Of how many free leases the store keeps the record, if that is configured.
+    pub free_leases_kept: Option<u32>,
     /// The part that is excluded from each delegated prefix (PD-08).
     pub exclude: Option<Exclude>,
 }
@@ -288,7 +290,16 @@ impl Exclude {
     }
 }
 
+/// Pools of this many addresses and more need no quick reuse (RFC 7031 §6).
+pub const LARGE_SLOTS: u64 = 1 << 24;
+
 impl Pool {
+    /// Whether it has addresses, and so many that none has to be used twice.
+    #[must_use]
+    pub fn is_large(&self) -> bool {
+        self.kind == IaKind::Na && self.geometry.last_slot() >= LARGE_SLOTS - 1
+    }
+
     /// The ranges that overlap with an address or prefix of any length.
     #[must_use]
     pub fn ranges_at(&self, prefix: Prefix) -> Option<std::ops::RangeInclusive<RangeId>> {

@@ -310,6 +310,8 @@ pub struct RangeRecord {
     pub closed: bool,
     /// The range was never granted before, and there are no leases in it.
     pub fresh: bool,
+    /// Nothing can be adopted in the range (R7), so its owner was granted another one for new clients.
+    pub replaced: bool,
 }
 
 /// The part of one log entry that concerns one session.
@@ -328,6 +330,8 @@ pub enum StoreEvent {
     Batch(BatchOutcome),
     /// A lease record has changed. Changes by this session's own promises are not sent.
     Lease(Arc<Lease>),
+    /// The store has dropped the record of this free lease. Frontends of the first release read it as `Lease`.
+    Forgotten(Arc<Lease>),
     /// A range was granted, closed, given back or opened again.
     Range(RangeRecord),
     /// Says whether a pool has ranges left for this session.

@@ -6,10 +6,10 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use leasehold::load::Run;
+use leasehold::load::{Plan, Run};
 use leasehold::local::LocalCluster;
 use leasehold_frontend::process::status_socket::BudgetView;
-use leasehold_tests::cluster::{binary, newcomers, serving};
+use leasehold_tests::cluster::{NETWORK, binary, lay_out, newcomers, serving};
 
 const STORES: [&str; 3] = ["store-1", "store-2", "store-3"];
 const FRONTENDS: [&str; 2] = ["fe-a", "fe-b"];
@@ -120,4 +120,30 @@ fn fo_904_fo_911_with_all_stores_dead_the_budget_falls_by_each_client_served_and
     budgets(&mut cluster, "the restarted frontend's budget", |all| all.iter().all(|b| b.store.in_reach));
     cluster.stop("fe-b", Duration::from_secs(10)).unwrap();
     assert!(!socket.exists(), "a clean stop takes its socket away");
+}
+
+#[test]
+fn fo_605_without_a_majority_a_small_pool_serves_new_clients_from_the_reserve() {
+    let (mut cluster, _folder) = lay_out(3, &FRONTENDS);
+    cluster.start_all().unwrap();
+    for (prefix, size, clients) in [("2001:db8:1::100/120", 256, 40), ("2001:db8:1::1000/116", 4096, 1000)] {
+        let file = cluster.layout().folder().join("network.toml");
+        let network =
+            NETWORK.replace("addresses = \"2001:db8:1::/64\"", &format!("addresses = \"{prefix}\""));
+        cluster.layout().write(&file, &network).unwrap();
+        cluster.apply_network(&file).unwrap();
+        let reserve = budgets(&mut cluster, "a third of the pool at each frontend", |all| {
+            all.iter().all(|budget| {
+                (size * 3 / 10..size / 2).contains(&addresses_left(std::slice::from_ref(budget)))
+            })
+        });
+        STORES[..2].iter().for_each(|name| cluster.kill(name).unwrap());
+        let plan = Plan { seed: size, ..newcomers(&cluster, clients, Duration::from_secs(2)) };
+        let outcome = Run::start(Plan { clients, ..plan }).unwrap().join().unwrap();
+        let (given, left) = (outcome.held.len(), addresses_left(&reserve));
+        println!("pool of {size}: {left} in reserve, {given} of {clients} new clients served");
+        assert!(outcome.report.passed && given == clients as usize, "{}", outcome.report);
+        cluster.start_all().unwrap();
+        cluster.wait_serving(&FRONTENDS).unwrap();
+    }
 }

@@ -35,7 +35,8 @@ fn no_address_has_two_owners_whatever_breaks() {
     }
 }
 
-/// Checks that address registration (SV-381), Reconfigure (SV-401 to SV-407) and fixed leases (R10) were used.
+/// Checks that address registration (SV-381), Reconfigure (SV-401 to SV-407), fixed leases (R10), forgetting and
+/// `[auto]` were used.
 fn what_links_offer_was_used(counts: &Counts) {
     let figures = [
         ("registrations made", counts.registrations_made),
@@ -54,6 +55,9 @@ fn what_links_offer_was_used(counts: &Counts) {
         ("Reconfigures answered", counts.reconfigures_answered),
         ("Information-requests asked for", counts.informed_when_asked),
         ("keys taken", counts.keys_taken),
+        ("leases forgotten", counts.leases_forgotten),
+        ("ranges replaced", counts.ranges_replaced),
+        ("steps of [auto]", counts.auto_steps),
         ("hosts stored", counts.hosts_stored),
         ("host files", counts.host_files),
         ("reservations", counts.reservations),

@@ -211,6 +211,7 @@ impl From<&RangeRecord> for v1::RangeRecord {
             frontend: r.frontend.as_ref().map(|f| f.as_str().to_owned()).unwrap_or_default(),
             closed: r.closed,
             fresh: r.fresh,
+            replaced: r.replaced,
         }
     }
 }
@@ -225,6 +226,7 @@ impl TryFrom<&v1::RangeRecord> for RangeRecord {
             frontend: if raw.frontend.is_empty() { None } else { Some(FrontendId::new(&raw.frontend)?) },
             closed: raw.closed,
             fresh: raw.fresh,
+            replaced: raw.replaced,
         })
     }
 }
@@ -245,7 +247,7 @@ impl From<&StoreEvent> for v1::StoreEvent {
                     })
                     .collect(),
             }),
-            StoreEvent::Lease(l) => store_event::Body::Lease(l.as_ref().into()),
+            StoreEvent::Lease(l) | StoreEvent::Forgotten(l) => store_event::Body::Lease(l.as_ref().into()),
             StoreEvent::Range(r) => store_event::Body::Range(r.into()),
             StoreEvent::PoolDry { pool, dry } => {
                 store_event::Body::PoolDry(v1::PoolDry { pool: pool.0, dry: *dry })
@@ -263,7 +265,7 @@ impl From<&StoreEvent> for v1::StoreEvent {
             StoreEvent::Host(event) => store_event::Body::Host(event.into()),
             StoreEvent::Registration(r) => store_event::Body::Registration(r.as_ref().into()),
         };
-        Self { body: Some(body) }
+        Self { body: Some(body), forgotten: matches!(event, StoreEvent::Forgotten(_)) }
     }
 }
 
@@ -293,6 +295,7 @@ impl TryFrom<&v1::StoreEvent> for StoreEvent {
                     refused: refused.collect::<Result<_, _>>()?,
                 })
             }
+            store_event::Body::Lease(l) if raw.forgotten => Self::Forgotten(Arc::new(Lease::try_from(l)?)),
             store_event::Body::Lease(l) => Self::Lease(Arc::new(Lease::try_from(l)?)),
             store_event::Body::Range(r) => Self::Range(r.try_into()?),
             store_event::Body::PoolDry(p) => Self::PoolDry { pool: PoolId(p.pool), dry: p.dry },

@@ -4,7 +4,7 @@
 use super::check::{Item, MCLT_SECS_MAX, NetworkError};
 use super::keys::{self, fill, missing};
 use crate::convert;
-use crate::pool::Geometry;
+use crate::pool::{Geometry, LARGE_SLOTS};
 use crate::v1;
 use crate::words::IaKind;
 use std::collections::BTreeMap;
@@ -17,8 +17,6 @@ const PREFERRED_SECS: u32 = 86_400;
 const VALID_SECS: u32 = 2 * 86_400;
 /// MCLT of small address pools and of prefix pools (R3).
 const MCLT_SCARCE_SECS: u32 = 3600;
-/// Pools of 2^24 addresses and more need no quick reuse (RFC 7031 §6). There the first lease is a full one.
-const PLENTY_SLOTS: u64 = 1 << 24;
 /// Autonomy of address pools: 24 h (R4).
 const AUTONOMY_ADDRESS_MS: u64 = 24 * 3_600_000;
 /// Autonomy of prefix pools: 4 h, since prefixes are scarce (FO-115).
@@ -170,7 +168,7 @@ fn fill_pool(pool: &mut v1::Pool) {
     set(&mut pool.autonomy_ms, if is_prefix { AUTONOMY_PREFIX_MS } else { AUTONOMY_ADDRESS_MS });
     fill(keys::POOL, pool);
     if pool.mclt_secs == 0 {
-        let plenty = !is_prefix && last_slot(pool).is_some_and(|last| last >= PLENTY_SLOTS - 1);
+        let plenty = !is_prefix && last_slot(pool).is_some_and(|last| last >= LARGE_SLOTS - 1);
         pool.mclt_secs = if plenty && pool.valid_lifetime_secs != u32::MAX {
             pool.valid_lifetime_secs.min(MCLT_SECS_MAX)
         } else {

@@ -217,6 +217,12 @@ pub const POOL: &[Key<v1::Pool>] = &[
         Filled(DECLINE_QUARANTINE_SECS),
     ),
     key("affinity", Notation::Seconds(0), Maybe(|p| &mut p.affinity_secs), Filled(AFFINITY_SECS)),
+    key(
+        "free_leases_kept",
+        Notation::Number(1000, u32::MAX as u64),
+        Maybe(|p| &mut p.free_leases_kept),
+        Nothing,
+    ),
     key("range_size", Notation::PowerOfTwo, Maybe(|p| &mut p.range_bits), Derived),
     key("allocator", Notation::Word(["hashed", "in-order"]), Choice(|p| &mut p.allocator), Filled(1)),
     key("reserve", Notation::Share, Maybe(|p| &mut p.reserve_permille), Nothing),

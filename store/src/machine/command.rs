@@ -22,7 +22,7 @@ pub const FORMAT_FIRST: u32 = 2;
 pub(super) const FORMAT_BELONGING: u32 = 3;
 /// Since this format the times in a session's updates are bounded by what it can have promised.
 pub(super) const FORMAT_TIMES_BOUNDED: u32 = 3;
-/// Since this format a link has no more free records than it may have leases.
+/// Since this format a link has no more free records than it may have leases, and pools forget their oldest ones.
 pub(super) const FORMAT_FREE_BOUNDED: u32 = 3;
 /// Since this format, links and relationships that are taken out and put back are the same ones.
 pub(super) const FORMAT_NAMES_KEPT: u32 = 3;

@@ -228,11 +228,12 @@ impl Machine {
     /// The ranges with an owner after one range, in order. The caller holds a lock, so read them in pieces.
     pub fn owned_ranges_above(&self, after: Option<RangeId>) -> impl Iterator<Item = RangeRecord> {
         self.ranges.owned_above(after).filter_map(|range| {
-            let used = self.ranges.get(&range)?.used;
+            let state = self.ranges.get(&range)?;
+            let used = state.used;
             let (RangeUse::Granted(owner) | RangeUse::Closed(owner)) = used else { return None };
             let frontend = self.sessions.get(&owner).map(|session| session.frontend.clone());
             let closed = matches!(used, RangeUse::Closed(_));
-            Some(RangeRecord { range, owner, frontend, closed, fresh: false })
+            Some(RangeRecord { range, owner, frontend, closed, fresh: false, replaced: state.replaced })
         })
     }
 

@@ -316,7 +316,7 @@ impl Lab {
         };
         let closed = matches!(whose % 5, 2 | 3);
         let range = RangeId { pool, slice };
-        self.event(StoreEvent::Range(RangeRecord { range, owner, frontend, closed, fresh }));
+        self.event(StoreEvent::Range(RangeRecord { range, owner, frontend, closed, fresh, replaced: false }));
     }
 
     /// A lease as the store has it, last changed just now by this session or by another.

@@ -1,8 +1,8 @@
 //! Changes that operators make to the network configuration, one at a time.
 //!
 //! A changed configuration is consistent. All changes of docs/design-changes.md#changes-of-the-configuration occur
-//! here: pools are removed, cut anew, grown, shrunk and moved, spans are raised and lowered, and partners are swapped
-//! and replaced.
+//! here: pools are removed, cut anew, grown at either end, shrunk, renamed, closed and moved, spans are raised and lowered,
+//! partners are swapped and replaced, and `[auto]` gets other frontends and another number of shards.
 
 use leasehold_proto::v1;
 use rand::Rng;
@@ -15,11 +15,15 @@ pub(super) fn change(
     rng: &mut SmallRng,
 ) -> &'static str {
     let pool = rng.random_range(0..network.pools.len().max(1));
-    let relationship = rng.random_range(0..network.relationships.len());
+    let relationship = rng.random_range(0..network.relationships.len().max(1));
     if network.pools.len() < 2 {
         return "nothing";
     }
-    match rng.random_range(0..11) {
+    let choice = rng.random_range(0..14);
+    if let (Some(auto), 4..=7) = (&mut network.auto, choice) {
+        return change_auto(auto, frontends, rng);
+    }
+    match choice {
         0 => {
             let gone = network.pools.remove(pool).name;
             network.relationships.iter_mut().for_each(|r| r.pools.retain(|p| *p != gone));
@@ -67,6 +71,24 @@ pub(super) fn change(
             pool.decline_quarantine_secs = rng.random_range(10..200);
             "a quarantine is changed"
         }
+        9 => {
+            let old = network.pools[pool].name.clone();
+            let new = old.strip_suffix("-new").map_or_else(|| format!("{old}-new"), str::to_owned);
+            let listed = network.relationships.iter_mut().flat_map(|r| &mut r.pools);
+            listed.filter(|name| **name == old).for_each(|name| name.clone_from(&new));
+            network.pools[pool].name = new;
+            "a pool is renamed"
+        }
+        10 => {
+            let pool = &mut network.pools[pool];
+            let step = rng.random_range(1u128..=3) << (128 - pool.length_bits);
+            pool.first = (bound(&pool.first) - step).to_be_bytes().to_vec();
+            "a pool begins earlier"
+        }
+        11 => {
+            network.pools[pool].renew_only ^= true;
+            "a pool is closed to new clients, or opened again"
+        }
         _ => {
             spans(&mut network.pools[pool], rng);
             // The simulated network keeps to the smaller value.
@@ -76,6 +98,23 @@ pub(super) fn change(
             "spans are changed"
         }
     }
+}
+
+fn change_auto(auto: &mut v1::Auto, frontends: &[&'static str], rng: &mut SmallRng) -> &'static str {
+    if rng.random_bool(0.5) {
+        auto.shards = if auto.shards == 2 { 4 } else { 2 };
+        return "the number of shards is changed";
+    }
+    auto.frontends = frontends.iter().map(|name| (*name).to_owned()).collect();
+    if rng.random_bool(0.5) {
+        auto.frontends.remove(rng.random_range(0..frontends.len()));
+    }
+    "[auto] lists other frontends"
+}
+
+/// One end of a pool, as a number.
+pub(super) fn bound(octets: &[u8]) -> u128 {
+    octets.try_into().map(u128::from_be_bytes).unwrap_or_default()
 }
 
 /// Raises or lowers lifetimes, MCLT or autonomy, within limits that fit the length of a run.
@@ -93,7 +132,6 @@ fn spans(pool: &mut v1::Pool, rng: &mut SmallRng) {
 
 /// Moves the end of a pool by `by` leases; the pool keeps at least one.
 fn resize(pool: &mut v1::Pool, by: u32, down: bool) {
-    let bound = |octets: &[u8]| octets.try_into().map(u128::from_be_bytes).unwrap_or_default();
     let step = u128::from(by) << (128 - pool.length_bits);
     let (first, last) = (bound(&pool.first), bound(&pool.last));
     let moved = if down { last.saturating_sub(step).max(first) } else { last + step };

@@ -111,6 +111,8 @@ counts! {
     declarations_refused,
     /// Frontends drained, or told to serve again.
     drains,
+    /// Steps that the store took by itself under `[auto]`.
+    auto_steps,
     /// Configurations taken.
     configurations,
     /// Clients rolled back to an old state.
@@ -121,6 +123,10 @@ counts! {
     ranges_reopened,
     /// Ranges closed.
     ranges_closed,
+    /// Ranges whose owner got another one for new clients.
+    ranges_replaced,
+    /// Free leases whose records were dropped.
+    leases_forgotten,
     /// Sessions opened.
     sessions,
     /// Sessions superseded.

@@ -109,6 +109,13 @@ impl World {
                     }
                 }
                 StoreEvent::Superseded { .. } => self.counts.sessions_superseded += 1,
+                StoreEvent::Forgotten(lease) => {
+                    note!(self, "  {} is forgotten", lease.prefix);
+                    self.counts.leases_forgotten += 1;
+                }
+                StoreEvent::Range(range) if range.replaced && !range.closed => {
+                    self.counts.ranges_replaced += 1
+                }
                 StoreEvent::Range(range) if range.closed => self.counts.ranges_closed += 1,
                 StoreEvent::Range(range) if !range.owner.is_none() => {
                     let last = self.last_owners.insert(range.range, range.frontend.clone());

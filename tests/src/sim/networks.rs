@@ -55,7 +55,7 @@ impl Spans {
 /// Names of a flavour's frontends.
 pub(super) fn frontends(flavour: Flavour) -> Vec<&'static str> {
     let count = match flavour {
-        Flavour::Three | Flavour::Alone => 3,
+        Flavour::Three | Flavour::Alone | Flavour::Auto => 3,
         Flavour::Shared | Flavour::Pairs => 4,
         Flavour::Crowd => 5,
         _ => 2,
@@ -99,6 +99,8 @@ pub(super) fn draw_network(
             Flavour::Scarce => ((addresses * 2 / 3).clamp(2, 16), (prefixes * 2 / 3).clamp(2, 16)),
             Flavour::Single => (1, 1),
             Flavour::Crowd => (addresses + 64, prefixes + 64),
+            // Any part must have room for all clients.
+            Flavour::Auto => (addresses * 8 + 64, prefixes * 8 + 64),
             _ => (addresses * 4 + 16, prefixes * 4 + 16),
         };
         for (place, relationship) in (0u16..).zip(&mut relationships) {
@@ -141,7 +143,13 @@ pub(super) fn draw_network(
             _ => v1::Answering::Buckets.into(),
         };
     }
+    let auto = (flavour == Flavour::Auto).then(|| {
+        relationships.clear();
+        let frontends = frontends(flavour).into_iter().map(str::to_owned).collect();
+        v1::Auto { frontends, shards: [2, 4][rng.random_range(0..2)], ..v1::Auto::default() }
+    });
     v1::Network {
+        auto,
         links: vec![link("direct", 1), link("relayed", 2)],
         pools,
         relationships,

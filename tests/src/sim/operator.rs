@@ -4,6 +4,7 @@
 //! service. Processes that were declared down while they lived are remembered: the override explains what they
 //! promised, so that is judged separately. After the faults have ended, the operator restores everything.
 
+use super::changes::bound;
 use super::clock::{Nanos, secs};
 use super::oracle::Promiser;
 use super::plan::{Operator, Plan};
@@ -18,11 +19,35 @@ const PATIENCE: Nanos = secs(30);
 /// Time between two attempts to restore things.
 const AGAIN: Nanos = secs(3);
 
-/// The properties that make a pool generation: its name, link and relationship, and its extent.
+/// The properties that make a pool generation.
 #[derive(Debug, PartialEq, Eq)]
 struct Shape {
-    pool: (String, String, Option<String>),
-    span: (Vec<u8>, Vec<u8>, u32, Option<u32>),
+    /// Its relationship, or the number of shards into which it is cut.
+    servers: Result<String, u32>,
+    /// Its first and last address.
+    span: (u128, u128),
+    range_bits: Option<u32>,
+}
+
+impl Shape {
+    fn all_of(network: &v1::Network) -> Vec<Self> {
+        let shape = |pool: &v1::Pool| {
+            let listed = network.relationships.iter().find(|r| r.pools.contains(&pool.name));
+            let shards = network.auto.as_ref().map_or(0, |auto| auto.shards);
+            Self {
+                servers: listed.map(|r| r.name.clone()).ok_or(shards),
+                span: (bound(&pool.first), bound(&pool.last) | ((1u128 << (128 - pool.length_bits)) - 1)),
+                range_bits: pool.range_bits,
+            }
+        };
+        network.pools.iter().map(shape).collect()
+    }
+
+    /// The pool among these that has some of the same addresses, and the same servers.
+    fn heir<'s>(&self, among: &'s [Self]) -> Option<&'s Self> {
+        let overlaps = |other: &Self| other.span.0 <= self.span.1 && self.span.0 <= other.span.1;
+        among.iter().find(|other| other.servers == self.servers && overlaps(other))
+    }
 }
 
 /// What operators want, and what they did.
@@ -40,6 +65,8 @@ pub(super) struct Operators {
     /// Those of them whose leases need not last: no pool of the same frontends offers them any more.
     given_up: Vec<(u128, u128)>,
     again_at: Nanos,
+    /// When the leader next looks for a step of `[auto]`.
+    spread_at: Nanos,
 }
 
 impl Operators {
@@ -52,6 +79,7 @@ impl Operators {
             unsettled: Vec::new(),
             given_up: Vec::new(),
             again_at: 0,
+            spread_at: 0,
         }
     }
 }
@@ -71,6 +99,12 @@ impl World {
         if self.healed_at.is_some() && self.now >= self.operator.again_at {
             self.operator.again_at = self.now + AGAIN;
             self.put_back();
+        }
+        if self.now >= self.operator.spread_at {
+            self.operator.spread_at = self.now + secs(1);
+            if self.store.nodes[node].machine.respread_wanted() {
+                self.propose(node, None, Command::Respread);
+            }
         }
         for (until, command) in std::mem::take(&mut self.operator.waiting) {
             if self.may_ask_now(node, &command) {
@@ -139,6 +173,7 @@ impl World {
                 self.operator.overridden.retain(|(slot, _)| !slots.contains(slot));
             }
             (Command::Drain { .. }, Outcome::Drained { changed: true }) => self.counts.drains += 1,
+            (Command::Respread, Outcome::Respread(Some(_))) => self.counts.auto_steps += 1,
             _ => {}
         }
     }
@@ -157,29 +192,22 @@ impl World {
     /// know nothing of its leases.
     fn note_unsettled(&mut self, new: &v1::Network) {
         let Some(old) = &self.operator.in_force else { return };
-        let shapes = |network: &v1::Network| -> Vec<Shape> {
-            let of = |p: &v1::Pool| network.relationships.iter().find(|r| r.pools.contains(&p.name));
-            let shape = |p: &v1::Pool| Shape {
-                pool: (p.name.clone(), p.link.clone(), of(p).map(|r| r.name.clone())),
-                span: (p.first.clone(), p.last.clone(), p.length_bits, p.range_bits),
-            };
-            network.pools.iter().map(shape).collect()
-        };
-        let (before, after) = (shapes(old), shapes(new));
-        let changed =
-            before.iter().filter(|s| !after.contains(s)).chain(after.iter().filter(|s| !before.contains(s)));
-        for shape in changed {
-            let bound = |octets: &[u8]| octets.try_into().map(u128::from_be_bytes).unwrap_or_default();
-            let (first, last, length_bits, _) = &shape.span;
-            let end = |last: &[u8]| bound(last) | ((1u128 << (128 - length_bits)) - 1);
-            self.operator.unsettled.push((bound(first), end(last)));
-            // Changes leave the beginnings of pools as they are.
-            let is_same = |other: &&Shape| other.pool == shape.pool && other.span.0 == shape.span.0;
-            let ends = [&before, &after].map(|shapes| shapes.iter().find(is_same).map(|s| end(&s.span.1)));
-            match ends {
-                [Some(old), Some(new)] if old > new => self.operator.given_up.push((new + 1, old)),
-                [Some(_), Some(_)] => {}
-                _ => self.operator.given_up.push((bound(first), end(last))),
+        let (before, after) = (Shape::all_of(old), Shape::all_of(new));
+        for shape in after.iter().filter(|s| !before.contains(s)) {
+            self.operator.unsettled.push(shape.span);
+            if shape.heir(&before).is_none() {
+                self.operator.given_up.push(shape.span);
+            }
+        }
+        for shape in before.iter().filter(|s| !after.contains(s)) {
+            self.operator.unsettled.push(shape.span);
+            let (first, last) = shape.span;
+            match shape.heir(&after).map(|heir| heir.span) {
+                Some((from, to)) => {
+                    let ends = [(first, from - 1), (to + 1, last)];
+                    self.operator.given_up.extend(ends.into_iter().filter(|(first, last)| first <= last));
+                }
+                None => self.operator.given_up.push(shape.span),
             }
         }
     }

@@ -48,11 +48,13 @@ pub enum Flavour {
     Infinite,
     /// Replies wait for the commit, for a limited time.
     CommitWait,
+    /// Three frontends, whose relationships are left to the store.
+    Auto,
 }
 
 impl Flavour {
     /// All of them.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::Roomy,
         Self::Scarce,
         Self::Balanced,
@@ -67,6 +69,7 @@ impl Flavour {
         Self::Unlimited,
         Self::Infinite,
         Self::CommitWait,
+        Self::Auto,
     ];
 }
 
@@ -169,7 +172,19 @@ impl Plan {
     #[must_use]
     pub fn draw(seed: u64) -> Self {
         let at = usize::try_from(seed % Flavour::ALL.len() as u64).expect("a remainder of a small number");
-        Self::of(seed, Flavour::ALL[at], Sabotage::None).with_services().with_losses().with_hosts()
+        Self::of(seed, Flavour::ALL[at], Sabotage::None)
+            .with_services()
+            .with_losses()
+            .with_hosts()
+            .with_forgetting()
+    }
+
+    /// In half of the runs, pools keep only a few free leases.
+    fn with_forgetting(mut self) -> Self {
+        let mut rng = SmallRng::seed_from_u64(self.seed ^ 0x666f_7267);
+        let kept = rng.random_bool(0.5).then(|| rng.random_range(1..6));
+        self.network.pools.iter_mut().for_each(|pool| pool.free_leases_kept = kept);
+        self
     }
 
     /// In one of four runs, the store is lost for good once, early enough for the wait to end within the run. Where

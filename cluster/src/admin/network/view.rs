@@ -34,6 +34,8 @@ pub(super) struct PoolChangeView {
     pub(super) leases: u64,
     pub(super) run_out: u64,
     pub(super) other_server: u64,
+    pub(super) by_class: u64,
+    pub(super) reserved: u64,
 }
 
 impl AppliedView {
@@ -43,6 +45,8 @@ impl AppliedView {
             leases: change.leases,
             run_out: change.run_out,
             other_server: change.other_server,
+            by_class: change.by_class,
+            reserved: change.reserved,
         };
         let changes = answer.changes.iter().map(change).collect();
         Self {
@@ -135,7 +139,20 @@ fn pool_changes(view: &AppliedView) -> impl Iterator<Item = String> {
             "{} are kept by another logical server, which some clients find only when they rebind",
             change.other_server
         );
-        let parts = [(change.run_out, run_out), (change.other_server, other_server)];
+        let by_class = format!(
+            "up to {} are withdrawn when their clients renew: those of clients outside the pool's classes, if another pool serves them",
+            change.by_class
+        );
+        let reserved = format!(
+            "{} lie on what hosts now reserve: clients that are not these hosts get others when they renew",
+            change.reserved
+        );
+        let parts = [
+            (change.run_out, run_out),
+            (change.other_server, other_server),
+            (change.by_class, by_class),
+            (change.reserved, reserved),
+        ];
         let parts: Vec<String> = parts.into_iter().filter(|part| part.0 > 0).map(|part| part.1).collect();
         format!("pool {}: of {} leases, {}", change.pool, change.leases, parts.join("; "))
     })

@@ -159,6 +159,7 @@ pub(super) fn text(notation: Notation, stored: Option<u64>) -> Option<toml::Valu
     let number = || toml::Value::from(i64::try_from(value).unwrap_or(i64::MAX));
     Some(match notation {
         Notation::Flag => (value != 0).into(),
+        Notation::Number(1.., _) if stored.is_none() => return None,
         Notation::Number(..) => number(),
         Notation::PowerOfTwo => (1i64 << value).into(),
         Notation::Limit if value == 0 || value == u64::from(u32::MAX) => {

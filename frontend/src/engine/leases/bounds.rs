@@ -12,7 +12,7 @@
 use super::records::{ENDED_TIMES, LeaseUse, Record};
 use super::{IaRef, Leases, Wanted};
 use crate::codec::Ia;
-use leasehold_proto::lease::LeaseState;
+use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::network::Limits;
 use leasehold_proto::words::{Duid, Iaid, LinkId, LogIndex, PoolId, Prefix};
 
@@ -82,15 +82,19 @@ impl Leases {
 
     /// Removes a record that was read as Free, if its link has as many free records as it may have leases. The store
     /// does the same.
-    pub(super) fn bound_free_records(&mut self, prefix: Prefix, as_of: LogIndex) {
+    pub(super) fn bound_free_records(&mut self, lease: &Lease, as_of: LogIndex) {
+        let max = self.network.limits(lease.binding.link).leases_per_link;
+        if max < u32::MAX && self.records.crowd_on(lease.binding.link).free > max {
+            self.forget_free(lease.prefix, as_of);
+        }
+    }
+
+    /// Removes a free record that the store has dropped, unless this session has given the address again.
+    pub(super) fn forget_free(&mut self, prefix: Prefix, as_of: LogIndex) {
         let Some(at) = self.records.find(prefix) else { return };
         let Some(record) = self.records.get(at).filter(|r| r.state() == LeaseState::Free) else { return };
-        let is_told = record.is_told();
         // While the leases are loading, older news of this record may still come. Then the record must stay.
-        let is_latest = self.is_loaded() && record.version() <= as_of;
-        let Some(link) = self.records.binding_of(at).map(|binding| binding.link) else { return };
-        let max = self.network.limits(link).leases_per_link;
-        if is_told && is_latest && max < u32::MAX && self.records.crowd_on(link).free > max {
+        if record.is_told() && self.is_loaded() && record.version() <= as_of {
             self.drop_record(at);
         }
     }

@@ -47,12 +47,13 @@ impl Leases {
                     is_waited_for |= lease.state.awaits_freeing();
                     self.take_lease(lease);
                     if lease.state == LeaseState::Free {
-                        self.bound_free_records(lease.prefix, entry.index);
+                        self.bound_free_records(lease, entry.index);
                     }
                     if lease.state == LeaseState::Active {
                         self.note_recorded(lease.prefix, news);
                     }
                 }
+                StoreEvent::Forgotten(lease) => self.forget_free(lease.prefix, entry.index),
                 StoreEvent::Range(range) => {
                     is_waited_for = true;
                     self.take_range(now, range, news);

@@ -225,7 +225,14 @@ impl Ledger {
                 let range = RangeId { pool: request.pool, slice: self.next_slice };
                 self.next_slice += 1;
                 let frontend = Some(FrontendId::new("fe-a").unwrap());
-                let record = RangeRecord { range, owner: self.epoch, frontend, closed: false, fresh: true };
+                let record = RangeRecord {
+                    range,
+                    owner: self.epoch,
+                    frontend,
+                    closed: false,
+                    fresh: true,
+                    replaced: false,
+                };
                 events.push(StoreEvent::Range(record));
             }
         }

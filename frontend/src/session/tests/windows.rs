@@ -50,6 +50,7 @@ async fn a_load_over_a_long_way_does_not_wait_for_word_from_here() {
         frontend: Some(FrontendId::new("a-frontend-with-a-rather-long-name").unwrap()),
         closed: false,
         fresh: false,
+        replaced: false,
     };
     let ranges: Vec<_> = (0..RANGES).map(range).collect();
     let message_len = ranges.len() * RANGE_LEN;

@@ -136,6 +136,7 @@ fn pool(
         renew_only: wire.renew_only,
         in_order: wire.allocator() == v1::Allocator::InOrder,
         affinity: Duration::from_secs(u64::from(wire.affinity_secs.unwrap_or(0))),
+        free_leases_kept: wire.free_leases_kept,
         exclude: exclude(wire),
     }
 }

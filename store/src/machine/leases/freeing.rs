@@ -185,8 +185,10 @@ impl Machine {
             self.end_registrations_in(&freed, out);
         }
         let told = Arc::new(freed.clone());
+        let pool = freed.pool;
         self.put_lease(freed);
         out.tell(Audience::Relationship(relationship), StoreEvent::Lease(told));
+        self.forget_oldest_free(pool, out);
     }
 }
 

@@ -7,6 +7,7 @@
 mod adoption;
 mod conflicts;
 mod expiry;
+mod forgetting;
 mod freeing;
 mod queues;
 mod table;

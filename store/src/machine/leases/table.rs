@@ -33,6 +33,8 @@ pub(in crate::machine) struct LeaseTable {
 struct LeaseCounts {
     of_pools: BTreeMap<PoolId, PoolLeases>,
     free_on_link: BTreeMap<LinkId, u64>,
+    /// The free records of each pool, by when they became free.
+    free_by_age: BTreeSet<(PoolId, ClusterTime, Prefix)>,
 }
 
 /// The number of records of one pool generation.
@@ -141,6 +143,12 @@ impl LeaseTable {
         self.counts.of_pools.get(&pool).copied().unwrap_or_default()
     }
 
+    /// The lease of a pool that has been free for the longest time.
+    pub(super) fn oldest_free(&self, pool: PoolId) -> Option<&Arc<Lease>> {
+        let mut from_pool = self.counts.free_by_age.range((pool, ClusterTime::ZERO, Prefix::address(0))..);
+        from_pool.next().filter(|(of, ..)| *of == pool).and_then(|(.., prefix)| self.records.get(prefix))
+    }
+
     /// Drops the counts of a pool that has no records left.
     pub(in crate::machine) fn forget_pool(&mut self, pool: PoolId) {
         self.counts.of_pools.remove(&pool);
@@ -238,6 +246,9 @@ impl LeaseTable {
         if self.by_binding.len() != self.records.len() {
             return Err(format!("{} bindings for {} leases", self.by_binding.len(), self.records.len()));
         }
+        if self.counts.free_by_age != counts.free_by_age {
+            return Err("the index of free leases is not what the records say".to_owned());
+        }
         if self.queues.len() != ended {
             return Err(format!("{} leases are queued for freeing, {ended} ended", self.queues.len()));
         }
@@ -255,6 +266,12 @@ impl LeaseCounts {
         let change = |count: &mut u64| *count = if comes { *count + 1 } else { count.saturating_sub(1) };
         if lease.state == LeaseState::Free {
             change(self.free_on_link.entry(lease.binding.link).or_default());
+            let key = (lease.pool, lease.state_since, lease.prefix);
+            if comes {
+                self.free_by_age.insert(key);
+            } else {
+                self.free_by_age.remove(&key);
+            }
         }
         let of_pool = self.of_pools.entry(lease.pool).or_default();
         if let Some(count) = of_pool.by_state.get_mut(lease.state as usize) {

@@ -8,38 +8,77 @@ use leasehold_proto::convert;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::v1;
 use leasehold_proto::words::{PoolId, Prefix};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The addresses of a pool in the new configuration, and its server's DUID if that is known already.
 struct Offered<'w> {
     first: u128,
     last: u128,
     server: Option<&'w [u8]>,
+    /// Empty: it is for all clients.
+    classes: &'w [String],
 }
 
 /// By link, kind and length, in the order of addresses.
 type Offers<'w> = BTreeMap<(&'w str, i32, u32), Vec<Offered<'w>>>;
 
 impl Machine {
-    /// The pools in force of which leases run out or go to another server if this configuration, as written, is
-    /// applied.
+    /// The pools in force of which leases end or go to another server if this configuration, as written, is applied.
     #[must_use]
     pub fn consequences(&self, written: &v1::Network) -> Vec<v1::PoolChange> {
         let Ok(concrete) = self.made_concrete(written) else { return Vec::new() };
         let in_force = self.pools.values().filter(|state| state.retired.is_none());
         let offers = self.offered(&concrete);
-        let all = in_force
-            .map(|state| self.change_to(state, offers.get(&shape(&state.wire)).map_or(&[], Vec::as_slice)));
-        all.filter(|pool| pool.run_out + pool.other_server > 0).collect()
+        let (same_classes, reserved) = (self.same_classes(&concrete), self.newly_reserved(&concrete));
+        let all = in_force.map(|state| {
+            let offered = offers.get(&shape(&state.wire)).map_or(&[][..], Vec::as_slice);
+            let reserved = reserved.get(&state.pool.id).copied().unwrap_or(0);
+            v1::PoolChange { reserved, ..self.change_to(state, offered, &same_classes) }
+        });
+        all.filter(|pool| pool.run_out + pool.other_server + pool.by_class + pool.reserved > 0).collect()
+    }
+
+    /// The classes whose tests stay as they are.
+    fn same_classes<'w>(&self, new: &'w v1::Network) -> BTreeSet<&'w str> {
+        let old = self.network.iter().flat_map(|network| &network.to_wire().classes);
+        let old: BTreeMap<&str, _> = old.map(|class| (class.name.as_str(), &class.tests)).collect();
+        let same = new.classes.iter().filter(|class| old.get(class.name.as_str()) == Some(&&class.tests));
+        same.map(|class| class.name.as_str()).collect()
+    }
+
+    /// By pool, how many active leases lie on what the file's hosts reserve and nobody has reserved yet. A lease of a
+    /// client with the host's DUID does not count.
+    fn newly_reserved(&self, new: &v1::Network) -> BTreeMap<PoolId, u64> {
+        let mut counts = BTreeMap::new();
+        for host in &new.hosts {
+            let fixed = host.fixed.iter().filter_map(|raw| convert::prefix(raw).ok());
+            for prefix in fixed.filter(|prefix| self.reservation(*prefix).is_none()) {
+                let around = self.lease_covering(prefix.bits());
+                let from = around.map_or(prefix, |lease| lease.prefix);
+                for (_, lease) in
+                    self.leases.range(from..).take_while(|(at, _)| at.bits() <= prefix.last_bits())
+                {
+                    if lease.state == LeaseState::Active && lease.binding.duid.as_bytes() != host.duid {
+                        *counts.entry(lease.pool).or_default() += 1;
+                    }
+                }
+            }
+        }
+        counts
     }
 
     /// `offered`: what the new configuration offers on the link of the pool, for the same kind of lease.
-    fn change_to(&self, state: &PoolState, offered: &[Offered<'_>]) -> v1::PoolChange {
+    fn change_to(
+        &self,
+        state: &PoolState,
+        offered: &[Offered<'_>],
+        same_classes: &BTreeSet<&str>,
+    ) -> v1::PoolChange {
         let (id, geometry) = (state.pool.id, &state.pool.geometry);
         let end = geometry.prefix_at(state.offered_last_slot).last_bits();
         let before = self.network.as_ref().and_then(|n| n.relationship(state.pool.relationship));
         let before = before.map(|relationship| relationship.server_duid.as_bytes());
-        let (mut run_out, mut other_server) = (0, 0);
+        let (mut run_out, mut other_server, mut by_class) = (0, 0, 0);
         // The first address of which nothing is known yet.
         let mut next = Some(geometry.first_bits());
         let heirs = offered.partition_point(|heir| heir.last < geometry.first_bits());
@@ -54,13 +93,19 @@ impl Machine {
             if before != heir.server {
                 other_server += self.active_between(id, heir.first.max(from), heir.last.min(end));
             }
+            let stays =
+                |class: &String| heir.classes.contains(class) && same_classes.contains(class.as_str());
+            let admitted = &state.wire.classes;
+            if !heir.classes.is_empty() && (admitted.is_empty() || !admitted.iter().all(stays)) {
+                by_class += self.active_between(id, heir.first.max(from), heir.last.min(end));
+            }
             next = heir.last.checked_add(1);
         }
         if let Some(from) = next.filter(|from| *from <= end) {
             run_out += self.active_between(id, from, end);
         }
         let leases = self.leases.of_pool(id).in_state(LeaseState::Active);
-        v1::PoolChange { pool: state.pool.name.clone(), leases, run_out, other_server }
+        v1::PoolChange { pool: state.pool.name.clone(), leases, run_out, other_server, by_class, reserved: 0 }
     }
 
     /// What the new configuration offers.
@@ -75,7 +120,12 @@ impl Machine {
             let unit = 1u128.checked_shl(128u32.saturating_sub(pool.length_bits));
             let last = last | unit.map_or(u128::MAX, |unit| unit - 1);
             let server = servers.get(pool.name.as_str()).copied().flatten();
-            offers.entry(shape(pool)).or_default().push(Offered { first, last, server });
+            offers.entry(shape(pool)).or_default().push(Offered {
+                first,
+                last,
+                server,
+                classes: &pool.classes,
+            });
         }
         offers.values_mut().for_each(|offers| offers.sort_unstable_by_key(|offered| offered.first));
         offers

@@ -10,13 +10,13 @@
 //! back goes to the session for which it was asked. Nothing is decided twice within one apply, so ranges cannot go to
 //! and fro between the partners.
 
-use super::RangeUse;
 use super::slices::SliceSearch;
+use super::{RangeState, RangeUse};
 use crate::machine::Machine;
 use crate::machine::command::FORMAT_RANGES_CHOSEN;
 use crate::machine::network::PoolState;
 use crate::machine::outcome::{Applied, Audience};
-use leasehold_proto::session::{RangeRequest, StoreEvent};
+use leasehold_proto::session::{RangeRecord, RangeRequest, StoreEvent};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::words::{Epoch, FrontendId, PoolId, RangeId};
 use std::time::Duration;
@@ -104,6 +104,34 @@ impl Machine {
             let asked_back_at = if is_chosen { ClusterTime::ZERO } else { pool.asked_back_at };
             self.pools.served(request.pool, asked_back_at);
         }
+    }
+
+    /// Grants a fresh range to the owner of one in which nothing can be adopted any more (R7), for its new clients. Only
+    /// the lower half of a large pool is used so: the owner gives no new leases from the old range, and must not run dry.
+    pub(in crate::machine) fn replace_range(&mut self, range: RangeId, out: &mut Applied) {
+        let (Some(state), Some(pool)) = (self.ranges.get(&range).copied(), self.pools.get(&range.pool))
+        else {
+            return;
+        };
+        let RangeState { used: RangeUse::Granted(owner), replaced: false, .. } = state else { return };
+        let Some(session) = self.sessions.get(&owner) else { return };
+        let (frontend, half) = (session.frontend.clone(), pool.offered_last_slice() / 2);
+        let has_plenty = pool.pool.is_large() && pool.retired.is_none() && pool.fresh_slices_used <= half;
+        let serves = || {
+            self.is_partner(pool, &frontend) && !self.draining.contains(&frontend) && self.may_extend(session)
+        };
+        if !has_plenty || self.grants_are_held() || !serves() {
+            return;
+        }
+        let mut budget = LOOK_MAX;
+        let SliceSearch::Slice(slice, fresh) = self.pick_fresh(range.pool, half, &mut budget) else { return };
+        self.give(RangeId { pool: range.pool, slice }, owner, &frontend, fresh, out);
+        self.ranges.set(range, RangeState { replaced: true, ..state });
+        let frontend = Some(frontend);
+        self.tell_range(
+            RangeRecord { range, owner, frontend, closed: false, fresh: false, replaced: true },
+            out,
+        );
     }
 
     fn is_partner(&self, pool: &PoolState, frontend: &FrontendId) -> bool {

@@ -12,7 +12,7 @@ use leasehold_proto::time::ClusterTime;
 use leasehold_proto::words::{Epoch, FrontendId, RangeId};
 
 impl Machine {
-    fn tell_range(&self, record: RangeRecord, out: &mut Applied) {
+    pub(super) fn tell_range(&self, record: RangeRecord, out: &mut Applied) {
         if let Some(pool) = self.pools.get(&record.range.pool) {
             out.tell(Audience::Relationship(pool.pool.relationship), StoreEvent::Range(record));
         }
@@ -33,8 +33,15 @@ impl Machine {
         let is_new = |p: &PoolState| before.is_none() && range.slice < p.unclean_below;
         let suspect = self.pools.get(&range.pool).is_some_and(is_new) || self.was_granted_once(range);
         let unclean = suspect || before.is_some_and(|r| r.unclean || r.used == RangeUse::PassedOver);
-        self.ranges.set(range, RangeState { used: RangeUse::Granted(owner), unclean });
-        let record = RangeRecord { range, owner, frontend: Some(frontend.clone()), closed: false, fresh };
+        self.ranges.set(range, RangeState { used: RangeUse::Granted(owner), unclean, replaced: false });
+        let record = RangeRecord {
+            range,
+            owner,
+            frontend: Some(frontend.clone()),
+            closed: false,
+            fresh,
+            replaced: false,
+        };
         self.tell_range(record, out);
     }
 
@@ -62,9 +69,17 @@ impl Machine {
             return;
         };
         let is_out = pool.retired.is_some() || pool.reaches_past_offer(range.slice);
-        let used = if is_out { RangeUse::PassedOver } else { RangeUse::Free };
-        self.ranges.set(range, RangeState { used, unclean: state.unclean || !clean });
-        let record = RangeRecord { range, owner: Epoch::NONE, frontend: None, closed: false, fresh: false };
+        // Ranges that are passed over are granted last.
+        let used = if is_out || state.replaced { RangeUse::PassedOver } else { RangeUse::Free };
+        self.ranges.set(range, RangeState { used, unclean: state.unclean || !clean, replaced: false });
+        let record = RangeRecord {
+            range,
+            owner: Epoch::NONE,
+            frontend: None,
+            closed: false,
+            fresh: false,
+            replaced: false,
+        };
         self.tell_range(record, out);
     }
 
@@ -80,8 +95,14 @@ impl Machine {
             let Some(state) = self.ranges.get(&range).copied() else { continue };
             let used = if closed { RangeUse::Closed(epoch) } else { RangeUse::Granted(epoch) };
             self.ranges.set(range, RangeState { used, ..state });
-            let record =
-                RangeRecord { range, owner: epoch, frontend: frontend.clone(), closed, fresh: false };
+            let record = RangeRecord {
+                range,
+                owner: epoch,
+                frontend: frontend.clone(),
+                closed,
+                fresh: false,
+                replaced: state.replaced,
+            };
             self.tell_range(record, out);
         }
     }

@@ -60,7 +60,7 @@ impl Machine {
             let is_held = self.is_slice_held(pool, next, budget);
             let used = if is_held { RangeUse::PassedOver } else { RangeUse::Free };
             let unclean = is_held || next < unclean_below;
-            self.ranges.set(RangeId { pool, slice: next }, RangeState { used, unclean });
+            self.ranges.set(RangeId { pool, slice: next }, RangeState { used, unclean, replaced: false });
         }
         match self.ranges.get(&range)?.used {
             RangeUse::Free => Some(is_untouched),
@@ -69,7 +69,7 @@ impl Machine {
         }
     }
 
-    fn pick_fresh(&mut self, pool: PoolId, last: u64, budget: &mut usize) -> SliceSearch {
+    pub(super) fn pick_fresh(&mut self, pool: PoolId, last: u64, budget: &mut usize) -> SliceSearch {
         while let Some(slice) = self.pools.get(&pool).map(|state| state.fresh_slices_used) {
             if slice > last {
                 return SliceSearch::Nothing;
@@ -85,8 +85,7 @@ impl Machine {
             if !self.is_slice_held(pool, slice, budget) {
                 return SliceSearch::Slice(slice, !self.has_records(pool, slice));
             }
-            let passed_over = RangeState { used: RangeUse::PassedOver, unclean: true };
-            self.ranges.set(RangeId { pool, slice }, passed_over);
+            self.ranges.set(RangeId { pool, slice }, RangeState::UNKNOWN);
         }
         SliceSearch::Nothing
     }

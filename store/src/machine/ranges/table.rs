@@ -28,9 +28,14 @@ pub(in crate::machine) struct RangeState {
     pub(in crate::machine) used: RangeUse,
     /// Somebody may have had an address of it of which there is no record now. Nothing is adopted there (R7).
     pub(in crate::machine) unclean: bool,
+    /// For that reason its owner was granted another range for new clients.
+    pub(in crate::machine) replaced: bool,
 }
 
 impl RangeState {
+    /// A range in which other pools, or an old cluster, may have given leases.
+    pub(super) const UNKNOWN: Self = Self { used: RangeUse::PassedOver, unclean: true, replaced: false };
+
     pub(in crate::machine) fn owner(&self) -> Option<Epoch> {
         match self.used {
             RangeUse::Granted(owner) | RangeUse::Closed(owner) => Some(owner),
@@ -45,6 +50,7 @@ impl RangeState {
             closed: matches!(self.used, RangeUse::Closed(_)),
             unclean: self.unclean,
             passed: self.used == RangeUse::PassedOver,
+            replaced: self.replaced,
         }
     }
 
@@ -56,7 +62,7 @@ impl RangeState {
             (false, false, _) => RangeUse::Granted(owner),
             (false, true, _) => RangeUse::Closed(owner),
         };
-        Self { used, unclean: row.unclean }
+        Self { used, unclean: row.unclean, replaced: row.replaced }
     }
 }
 
@@ -156,7 +162,7 @@ impl RangeTable {
     /// Takes a range that was read from an old cluster's row away from its owner. Before the range is granted, it is
     /// checked for what other pools hold there.
     pub(in crate::machine) fn detach(&mut self, range: RangeId) {
-        self.set(range, RangeState { used: RangeUse::PassedOver, unclean: true });
+        self.set(range, RangeState::UNKNOWN);
     }
 
     /// Adds a record as its row has it.

@@ -6,6 +6,7 @@ mod belonging;
 mod configuration;
 mod conflicts;
 mod ending;
+mod forgetting;
 mod formats;
 mod heirs;
 mod hosts;

@@ -86,8 +86,8 @@ fn a_change_of_the_network_can_be_judged_before_it_is_made() {
         leasehold_proto::network::fill_defaults(&mut network);
         lab.machine.consequences(&network)
     };
-    let pool =
-        |run_out, other_server| vec![PoolChange { pool: "pool".into(), leases: 3, run_out, other_server }];
+    let unchanged = PoolChange { pool: "pool".into(), leases: 3, ..PoolChange::default() };
+    let pool = |run_out, other_server| vec![PoolChange { run_out, other_server, ..unchanged.clone() }];
     assert_eq!(judge(&lab, network()), []);
     let mut smaller = network();
     (smaller.pools[0].first, smaller.pools[0].last) = (bits_of(0x11), bits_of(0x1e));
@@ -99,6 +99,22 @@ fn a_change_of_the_network_can_be_judged_before_it_is_made() {
     let mut renamed = network();
     renamed.relationships[0].name = "other".into();
     assert_eq!(judge(&lab, renamed), pool(0, 3));
+    let mut narrower = network();
+    narrower.classes.push(leasehold_proto::v1::Class { name: "staff".into(), ..Default::default() });
+    narrower.pools[0].classes.push("staff".into());
+    assert_eq!(judge(&lab, narrower), [PoolChange { by_class: 3, ..unchanged.clone() }]);
+    let mut reserving = network();
+    for (name, last) in [("its own", 0x10), ("another's", 0x14), ("nobody's", 0x15)] {
+        let duid = lab.lease(address(0x10)).binding.duid.as_bytes().to_vec();
+        let fixed = vec![address(last).into()];
+        reserving.hosts.push(leasehold_proto::v1::Host {
+            name: name.into(),
+            duid,
+            fixed,
+            ..Default::default()
+        });
+    }
+    assert_eq!(judge(&lab, reserving), [PoolChange { reserved: 1, ..unchanged.clone() }]);
     let mut divided = network();
     divided.pools[0].last = bits_of(0x17);
     let second = leasehold_proto::v1::Pool {

@@ -128,6 +128,7 @@ fn loaded(wire: v1::Network, freed: &[(&str, u8, u64)]) -> Lab {
         frontend: Some(super::lab::frontend("fe-a")),
         closed: false,
         fresh: false,
+        replaced: false,
     };
     let chunk = LoadChunk {
         leases: leases.collect(),

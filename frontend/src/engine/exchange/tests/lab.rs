@@ -270,6 +270,7 @@ impl Lab {
             frontend: owner,
             closed,
             fresh: true,
+            replaced: false,
         }));
     }
 

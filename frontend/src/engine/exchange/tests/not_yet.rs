@@ -34,6 +34,7 @@ fn grant(lab: &mut Lab, pool: PoolId, slice: u64) -> Vec<Answered> {
         frontend: Some(super::lab::frontend("fe-a")),
         closed: false,
         fresh: true,
+        replaced: false,
     }))
 }
 

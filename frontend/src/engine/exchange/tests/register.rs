@@ -367,6 +367,7 @@ fn sv_381_what_was_on_its_way_when_a_session_ended_is_told_by_the_next_one() {
         frontend: Some(frontend("fe-a")),
         closed: false,
         fresh: true,
+        replaced: false,
     }));
     assert_eq!(given(&mut lab, POOLED), prefix(POOLED), "the load did not name it");
 }

@@ -13,7 +13,7 @@ use super::named::NamedRanges;
 use super::reserve::Reserve;
 use leasehold_proto::pool::Pool;
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::words::{IaKind, UpdateSeq};
+use leasehold_proto::words::UpdateSeq;
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
@@ -24,8 +24,6 @@ const FIRST_SHARE_SCARCE: u64 = 32;
 /// No request is for more than this fraction (1/8) of a pool, nor for more than [`RANGES_MAX`] ranges.
 const SHARE: u64 = 8;
 const RANGES_MAX: u64 = 256;
-/// Address pools with fewer slots than this are scarce.
-const SCARCE_BELOW: u64 = 1 << 24;
 /// After the store said that a pool is used up, it is asked again after this time at the earliest.
 const DRY_RETRY: Duration = Duration::from_secs(5);
 /// If the store granted nothing and did not say that the pool is used up, it is asked again after this time.
@@ -72,7 +70,7 @@ impl Scale {
         Self {
             range_slots: 1u64 << geometry.range_bits(),
             pool_ranges: geometry.last_slice().saturating_add(1),
-            scarce: pool.kind == IaKind::Pd || geometry.last_slot() < SCARCE_BELOW,
+            scarce: !pool.is_large(),
         }
     }
 }
@@ -137,6 +135,11 @@ impl Demand {
     /// Whether the store's last answer was that the pool is used up.
     pub(in crate::engine::leases) fn is_dry(&self) -> bool {
         self.dry
+    }
+
+    /// Whether the pool has prefixes, or few addresses.
+    pub(super) fn is_scarce(&self) -> bool {
+        self.scale.scarce
     }
 
     /// How many leases this session has given from the pool.

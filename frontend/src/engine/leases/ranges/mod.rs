@@ -35,6 +35,7 @@ struct RangeInfo {
     frontend: Option<FrontendId>,
     closed: bool,
     fresh: bool,
+    replaced: bool,
     /// The batch that gives the range back. No new lease comes from the range.
     returning: Option<UpdateSeq>,
     /// The range is known from before the present load, and the load has not named it yet.
@@ -110,6 +111,9 @@ impl Ranges {
                 if info.is_owned_by(me) {
                     ranges.add(id.slice, info.fresh && is_kept, loaded);
                     ranges.suspend(id.slice, info.unconfirmed);
+                    if info.replaced {
+                        ranges.replace(id.slice);
+                    }
                 }
             }
             self.pools.insert(pool.id, ranges);
@@ -133,6 +137,7 @@ impl Ranges {
             frontend: record.frontend.clone(),
             closed: record.closed,
             fresh: record.fresh,
+            replaced: record.replaced,
             returning,
             unconfirmed: false,
         };
@@ -152,6 +157,9 @@ impl Ranges {
         }
         let new = pool.add(record.range.slice, record.fresh, loaded);
         pool.suspend(record.range.slice, false);
+        if record.replaced {
+            pool.replace(record.range.slice);
+        }
         if new {
             pool.demand.granted(now);
             self.scanning = true;

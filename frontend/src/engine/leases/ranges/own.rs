@@ -89,6 +89,8 @@ pub(super) struct OwnedRange {
     readiness: Readiness,
     /// A load is under way, and may show that the range has another owner now.
     suspended: bool,
+    /// The store has granted another range for new clients. Here only clients that ask for a certain address get one.
+    replaced: bool,
     slots: Slots,
     /// How many slots are not reserved; 0 in a range without a map.
     usable: u64,
@@ -128,7 +130,8 @@ impl OwnedRange {
             Slots::Dense(map, _) => map.free() as u64,
             Slots::Sparse { .. } => 0,
         };
-        Some(Self { first, last, readiness, suspended: false, slots, usable, found_at: Cell::default() })
+        let found_at = Cell::default();
+        Some(Self { first, last, readiness, suspended: false, replaced: false, slots, usable, found_at })
     }
 
     /// Notes that a free lease of this range was found for a client.
@@ -150,6 +153,11 @@ impl OwnedRange {
         self.suspended = suspended;
     }
 
+    /// Takes the range out of the search for new leases.
+    pub(super) fn replace(&mut self) {
+        self.replaced = true;
+    }
+
     /// Notes that all leases are loaded.
     pub(super) fn loaded(&mut self) {
         if self.readiness == Readiness::AwaitsLoad {
@@ -159,7 +167,7 @@ impl OwnedRange {
 
     /// The size of the range while it is not known which slots are free; else 0.
     pub(super) fn unread(&self) -> u64 {
-        if self.readiness == Readiness::Ready { 0 } else { self.size() }
+        if self.readiness == Readiness::Ready { 0 } else { self.size_in_stock() }
     }
 
     pub(super) fn is_scanning(&self) -> bool {
@@ -199,11 +207,16 @@ impl OwnedRange {
         (self.last - self.first).saturating_add(1)
     }
 
+    /// The slots that count when the frontend decides whether it needs more ranges.
+    pub(super) fn size_in_stock(&self) -> u64 {
+        if self.replaced { 0 } else { self.size() }
+    }
+
     /// How many free slots there are of one kind; 0 while the range cannot be used. With a map it is exact. Without
     /// one it is an estimate, and no slot counts as kept.
     pub(super) fn room(&self, kind: SlotKind) -> u64 {
         match (&self.slots, kind) {
-            _ if !self.is_ready() => 0,
+            _ if !self.is_ready() || self.replaced => 0,
             (Slots::Dense(map, _), SlotKind::Common) => map.free() as u64,
             (Slots::Dense(_, kept), SlotKind::Kept) => kept.as_ref().map_or(0, |kept| kept.len() as u64),
             (Slots::Sparse { taken }, SlotKind::Common) => self.size().saturating_sub(*taken),

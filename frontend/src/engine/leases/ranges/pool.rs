@@ -131,7 +131,9 @@ impl PoolRanges {
         let range = self.owned.get_mut(place)?.as_mut()?;
         let (before, due_before) = (range.free(), range.next_due());
         let others_unread = self.unread.saturating_sub(range.unread());
+        let others_slots = self.slots.saturating_sub(range.size_in_stock());
         let result = f(range, &self.geometry, &self.reserved);
+        self.slots = others_slots.saturating_add(range.size_in_stock());
         self.unread = others_unread.saturating_add(range.unread());
         self.free = self.free.saturating_sub(before).saturating_add(range.free());
         let slice = self.geometry.slice_of(range.first());
@@ -185,10 +187,18 @@ impl PoolRanges {
         }
     }
 
+    /// Takes a range out of the search for new leases, unless the pool was made so small that it needs the range.
+    pub(super) fn replace(&mut self, slice: u64) {
+        let is_spare = !self.demand.is_scarce() && slice <= self.geometry.last_slice() / 2;
+        if let Some(place) = self.by_slice.get(&slice).filter(|_| is_spare) {
+            self.change(*place, |range, _, _| range.replace());
+        }
+    }
+
     pub(super) fn drop_slice(&mut self, slice: u64) {
         let Some(place) = self.by_slice.remove(&slice) else { return };
         if let Some(range) = self.owned.get_mut(place).and_then(Option::take) {
-            self.slots = self.slots.saturating_sub(range.size());
+            self.slots = self.slots.saturating_sub(range.size_in_stock());
             self.unread = self.unread.saturating_sub(range.unread());
             self.free = self.free.saturating_sub(range.free());
             self.common.set(place, slice, false);

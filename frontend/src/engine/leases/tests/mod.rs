@@ -297,7 +297,7 @@ impl Bench {
             _ => Some("fe-a"),
         };
         let frontend = name.map(|n| FrontendId::new(n).unwrap());
-        RangeRecord { range: RangeId { pool, slice }, owner, frontend, closed: false, fresh }
+        RangeRecord { range: RangeId { pool, slice }, owner, frontend, closed: false, fresh, replaced: false }
     }
 
     pub(super) fn grant(&mut self, pool: PoolId, slice: u64, fresh: bool) {

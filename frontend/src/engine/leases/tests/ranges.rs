@@ -175,7 +175,8 @@ fn while_a_range_is_closed_no_more_is_asked_for_than_clients_need() {
     let mut b = with_reserve();
     let range = RangeId { pool: POOL, slice: 9 };
     let frontend = Some(FrontendId::new("fe-b").unwrap());
-    let closed = RangeRecord { range, owner: Epoch(3), frontend, closed: true, fresh: false };
+    let closed =
+        RangeRecord { range, owner: Epoch(3), frontend, closed: true, fresh: false, replaced: false };
     b.entry(vec![StoreEvent::Range(closed)]);
     assert_eq!(requests(&b.drain(), POOL), [1]);
     b.grant(POOL, 0, true);
@@ -196,8 +197,14 @@ fn fo_605_the_reserve_goes_back_as_the_store_runs_out() {
     let frontend = Some(FrontendId::new("fe-b").unwrap());
     for slice in 5..16 {
         let range = RangeId { pool: POOL, slice };
-        let granted =
-            RangeRecord { range, owner: Epoch(3), frontend: frontend.clone(), closed: false, fresh: false };
+        let granted = RangeRecord {
+            range,
+            owner: Epoch(3),
+            frontend: frontend.clone(),
+            closed: false,
+            fresh: false,
+            replaced: false,
+        };
         b.entry(vec![StoreEvent::Range(granted)]);
     }
     let mut returned = 0;
