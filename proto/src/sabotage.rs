@@ -42,6 +42,8 @@ pub enum Mechanism {
     LongerSpans,
     /// R4: a cluster that was founded anew waits until all old promises are over.
     WaitAfterRestore,
+    /// R4: that wait ends early only with the leases that frontends hand over.
+    HandedOverLeases,
     /// R4: late updates of a session that is dead for certain change nothing. Clients are safe without this, by R1's
     /// check in the store, R2 and R8. It tells a late update from a conflict.
     LateUpdates,

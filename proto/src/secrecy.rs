@@ -53,7 +53,13 @@ mod tests {
             format!("{:?}", v1::ClusterRow { reconfigure_secret: secret(), ..Default::default() }),
             format!("{:?}", v1::Welcome { reconfigure_secret: secret(), ..Default::default() }),
             format!("{:?}", v1::Command { body: secret().map(v1::command::Body::KeepSecret) }),
-            format!("{:?}", v1::StoreEvent { body: secret().map(v1::store_event::Body::ReconfigureSecret) }),
+            format!(
+                "{:?}",
+                v1::StoreEvent {
+                    forgotten: false,
+                    body: secret().map(v1::store_event::Body::ReconfigureSecret)
+                }
+            ),
             format!("{:?}", v1::RestoreRows { rows: vec![row], first: true }),
             format!("{:?}", v1::RaftSnapshotRow { key: vec![1], value: octets.clone() }),
             format!("{:?}", v1::RaftSnapshotChunk { body: octets.clone(), ..Default::default() }),

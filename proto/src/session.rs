@@ -120,6 +120,23 @@ pub struct SessionBatch {
     /// Updates of fixed leases (R10). `Adopt` is the claim of a client on a port. The `base_version` of a promise or claim
     /// is the reservation's `since`; that of a Release or Decline is how far the session had read.
     pub fixed: Vec<LeaseUpdate>,
+    /// What the frontend knew of a cluster that is lost.
+    pub handover: Option<Box<Handover>>,
+}
+
+/// A part of what a frontend knew in its last session with a cluster that is lost (docs/design-changes.md#after-a-restore).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Handover {
+    /// That session.
+    pub epoch: Epoch,
+    /// The version of the configuration that it had read.
+    pub network_version: u64,
+    /// A promise for each active lease, and a release for each lease that has ended and is not free.
+    pub leases: Vec<LeaseUpdate>,
+    /// Ranges that other sessions owned.
+    pub ranges: Vec<RangeRecord>,
+    /// Whether this is the last part.
+    pub is_last: bool,
 }
 
 /// A request for ranges of one pool.

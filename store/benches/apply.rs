@@ -100,6 +100,7 @@ impl World {
             closing: false,
             registrations: Vec::new(),
             fixed: Vec::new(),
+            handover: None,
         }
     }
 

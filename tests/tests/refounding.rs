@@ -7,9 +7,11 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use leasehold::load::Run;
+use leasehold::load::{Plan, Run};
 use leasehold::local::LocalCluster;
-use leasehold_tests::cluster::{Ending, active, binary, expect_clean, newcomers, pause, renewing, serving};
+use leasehold_tests::cluster::{
+    Ending, active, binary, expect_all_committed, expect_clean, newcomers, pause, renewing, serving,
+};
 
 const NODES: [&str; 3] = ["store-1", "store-2", "store-3"];
 
@@ -32,7 +34,7 @@ fn found(cluster: &LocalCluster, node: &str, from: &Path) -> Ending {
 }
 
 #[test]
-fn fo_907_known_clients_go_on_and_a_large_pool_serves_new_ones_at_once() {
+fn fo_907_all_clients_go_on_and_new_ones_are_served_once_the_frontends_have_handed_over() {
     let (mut cluster, folder) = serving();
     let regulars = Run::start(renewing(&cluster, 100, Duration::from_secs(300))).unwrap();
     pause(&regulars, 4000);
@@ -41,6 +43,13 @@ fn fo_907_known_clients_go_on_and_a_large_pool_serves_new_ones_at_once() {
     for node in NODES {
         cluster.kill(node).unwrap();
     }
+    let routers = |cluster: &LocalCluster, seed| {
+        let mut plan = Plan { seed, ..newcomers(cluster, 10, Duration::from_secs(2)) };
+        plan.behaviour.prefixes = true;
+        Run::start(plan).unwrap().join().unwrap()
+    };
+    let untold = routers(&cluster, 3);
+    expect_clean("new clients without a store", &untold);
     let state = folder.path().join("state.export");
     export(&cluster, "store-2", &state);
     let _nodes = NODES.map(|node| found(&cluster, node, &state));
@@ -53,9 +62,13 @@ fn fo_907_known_clients_go_on_and_a_large_pool_serves_new_ones_at_once() {
     let after = active(&mut cluster);
     assert!(before.iter().all(|(prefix, duid)| after.get(prefix) == Some(duid)), "a lease is lost");
 
-    // These want addresses alone. The pool of prefixes is smaller, and waits.
-    let arrivals = Run::start(newcomers(&cluster, 20, Duration::from_secs(5))).unwrap().join().unwrap();
+    expect_all_committed(&mut cluster, &[&untold]);
+    let before = active(&mut cluster);
+
+    // The pool of prefixes is too small to grant ahead.
+    let arrivals = routers(&cluster, 2);
     expect_clean("new clients of the new store", &arrivals);
+    assert!(arrivals.held.iter().any(|held| !held.prefix.is_address()), "no prefix was given");
     // A Renew that came while the frontends changed over is sent again after ten seconds (RFC 9915 §7.6).
     pause(&regulars, regulars.snapshot().elapsed_ms + 12_000);
     regulars.finish_early();

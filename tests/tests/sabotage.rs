@@ -75,7 +75,7 @@ fn rogue(seed: u64) -> Plan {
 }
 
 /// Each mechanism with its rule, and the kind of run that tests it.
-const CASES: [(Mechanism, &str, Scenario); 26] = [
+const CASES: [(Mechanism, &str, Scenario); 27] = [
     (Mechanism::OneOrder, "order", MUCH_TO_TELL),
     (Mechanism::Idempotence, "order", RESENT),
     (Mechanism::ExclusiveRanges, "R1", SCARCE),
@@ -92,6 +92,7 @@ const CASES: [(Mechanism, &str, Scenario); 26] = [
     (Mechanism::NoExtensionPastDeadline, "R4", BACK),
     (Mechanism::LongerSpans, "R4", SHORTER),
     (Mechanism::WaitAfterRestore, "R4", STORE_LOST),
+    (Mechanism::HandedOverLeases, "R4", STORE_LOST),
     (Mechanism::PartnerRenewal, "R5", PARTNER_DIES),
     (Mechanism::ClosedRanges, "R6", TWO_OF_ONE),
     (Mechanism::BornLater, "R6", SUPERSEDED),

@@ -58,6 +58,7 @@ fn what_links_offer_was_used(counts: &Counts) {
         ("leases forgotten", counts.leases_forgotten),
         ("ranges replaced", counts.ranges_replaced),
         ("steps of [auto]", counts.auto_steps),
+        ("waits ended early", counts.waits_ended_early),
         ("hosts stored", counts.hosts_stored),
         ("host files", counts.host_files),
         ("reservations", counts.reservations),

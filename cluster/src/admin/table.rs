@@ -97,7 +97,17 @@ pub(super) fn status(view: &StatusView) -> String {
             [] => String::new(),
             pools => format!(", but not in {}", pools.join(", ")),
         };
-        facts.add_row(["grants held".to_owned(), format!("{held}{but}; the cluster was founded anew")]);
+        let earlier = match view.frontends_awaited.as_slice() {
+            [] => String::new(),
+            names => format!(
+                ". It ends earlier if these frontends come back without a restart: {}",
+                names.join(", ")
+            ),
+        };
+        facts.add_row([
+            "grants held".to_owned(),
+            format!("{held}{but}; the cluster was founded anew{earlier}"),
+        ]);
     }
     let mut out = text(&facts);
     if !view.relationships.is_empty() {

@@ -30,6 +30,8 @@ pub(super) struct StatusView {
     pub(super) grants_held_until_ms: Option<u64>,
     /// Pools that have ranges to grant all the same.
     pub(super) pools_not_held: Vec<String>,
+    /// While grants are held: the wait ends once these frontends have handed over what they know.
+    pub(super) frontends_awaited: Vec<String>,
     pub(super) network_version: u64,
     pub(super) leases: BTreeMap<String, u64>,
     /// Active ones. `leases` counts only those of pools.
@@ -77,6 +79,7 @@ impl StatusView {
             incarnation: answer.incarnation,
             grants_held_until_ms: (answer.grants_held_until_ms > answer.cluster_time_ms)
                 .then_some(answer.grants_held_until_ms),
+            frontends_awaited: answer.frontends_awaited.clone(),
             pools_not_held: answer.pools_not_held.clone(),
             network_version: answer.network_version,
             leases: leases.collect(),

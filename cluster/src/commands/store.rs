@@ -27,8 +27,8 @@ pub struct StoreCommand {
     /// Grant ranges at once, though what the old cluster promised may be in force: an address may get two owners.
     #[arg(long, requires = "restore")]
     without_waiting: bool,
-    /// Nobody changed the network after the export. Then pools as large as a /64 grant ranges at once, and nothing gets
-    /// two owners.
+    /// Nobody changed the network after the export, or started a frontend that was running a second time. Then pools as
+    /// large as a /64 grant ranges at once, the others once all frontends have come back, and nothing gets two owners.
     #[arg(long, requires = "restore", conflicts_with = "without_waiting")]
     same_network: bool,
 }

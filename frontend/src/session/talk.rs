@@ -313,6 +313,7 @@ mod tests {
             closing: false,
             registrations: Vec::new(),
             fixed: Vec::new(),
+            handover: None,
         }))
     }
 

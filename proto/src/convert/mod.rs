@@ -1,6 +1,7 @@
 //! Conversions between Protobuf messages and checked types, with one checked conversion for each message. All data from
 //! the network or from a disk is converted here before anything uses it.
 
+mod handover;
 mod lease;
 mod reconfigure;
 mod registration;

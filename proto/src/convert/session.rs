@@ -5,7 +5,7 @@ use crate::lease::{Lease, LeaseUpdate};
 use crate::network::Network;
 use crate::registration::{Registration, RegistrationUpdate};
 use crate::session::{
-    BatchOutcome, FromStore, Heartbeat, Hello, HostProof, Inquiry, LinkReport, Liveness, LoadChunk,
+    BatchOutcome, FromStore, Handover, Heartbeat, Hello, HostProof, Inquiry, LinkReport, Liveness, LoadChunk,
     PROTOCOL_VERSION, RangeRecord, RangeRequest, Refused, SessionBatch, StoreEvent, StreamEntry, ToStore,
     UpdateOutcome, Welcome,
 };
@@ -37,6 +37,7 @@ impl From<&SessionBatch> for v1::SessionBatch {
             closing: b.closing,
             fixed: b.fixed.iter().map(Into::into).collect(),
             registrations: b.registrations.iter().map(Into::into).collect(),
+            handover: b.handover.as_deref().map(Into::into),
         }
     }
 }
@@ -65,6 +66,7 @@ impl TryFrom<&v1::SessionBatch> for SessionBatch {
                 .iter()
                 .map(RegistrationUpdate::try_from)
                 .collect::<Result<_, _>>()?,
+            handover: raw.handover.as_ref().map(Handover::try_from).transpose()?.map(Box::new),
         })
     }
 }

@@ -3,7 +3,8 @@
 //!
 //! Owns which parts of the old state are kept: leases, the configuration with its server DUIDs, conflicts, and the
 //! drained frontends. Sessions and grants are not kept. The old sessions may have made promises that these rows do not
-//! show. So nothing is granted until all of these are over (`grants_held_until`), unless an operator overrides this.
+//! show. So nothing is granted until all of these are over, unless the old frontends hand over what they
+//! know (`handover`) or an operator overrides this.
 //! Epochs of the new incarnation are above all old ones. Indexes of the old log are replaced by indexes of the new one.
 //!
 //! Does not know where old rows come from. They come in pieces, and each piece is stored as it is. Only the founding at
@@ -82,13 +83,17 @@ impl Machine {
                 self.applied = applied;
                 self.restoring = true;
             }
-            RowKey::Session(_) => return Ok(()),
+            RowKey::Session(epoch) => return self.note_old_session(epoch, value),
+            RowKey::Handover => return Ok(()),
             _ => self.read_row(kind, value)?,
         }
         match kind {
             RowKey::Lease(prefix) => self.leases.detach(prefix, applied),
             RowKey::Reservation(prefix) => self.reservations.detach(prefix, applied),
-            RowKey::Range(range) => self.ranges.detach(range),
+            RowKey::Range(range) => {
+                self.note_old_range(range);
+                self.ranges.detach(range);
+            }
             RowKey::Relationship(id) => {
                 if let Some(members) = self.relationships.change(&id) {
                     // Frontends that left have no session any more.
@@ -120,10 +125,11 @@ impl Machine {
         self.allowances.detach();
         // The cluster that is lost may itself have waited for the promises of one before it.
         let waited =
-            if self.format >= FORMAT_LEASES_FOLLOW { self.grants_held_until } else { ClusterTime::ZERO };
-        self.grants_held_until =
+            if self.format >= FORMAT_LEASES_FOLLOW { self.old_promises_until } else { ClusterTime::ZERO };
+        self.old_promises_until =
             if how.without_waiting { ClusterTime::ZERO } else { self.old_promises_over().max(waited) };
         self.prepare_ahead(how.ahead_seed);
+        self.await_old_frontends(how.ahead_seed.is_some() && waited <= self.time);
         self.keep_unknown_version();
         self.index_anew();
         // The old cluster may have gone on, with pools and ends of which these rows do not know (R7).
@@ -155,22 +161,32 @@ impl Machine {
         over.chain(acknowledged).max().unwrap_or(self.time).max(self.all_fixed_over_from_now())
     }
 
-    /// Whether no ranges are granted yet, because promises of the old cluster may be in force.
+    /// Whether no ranges are granted yet, because nobody knows what the old cluster's frontends have promised.
     pub(super) fn grants_are_held(&self) -> bool {
-        self.time < self.grants_held_until && !is_off(Mechanism::WaitAfterRestore)
+        self.old_promises_may_hold() && !self.old_frontends.end_the_wait()
+    }
+
+    /// Whether promises of the old cluster may be in force.
+    pub(super) fn old_promises_may_hold(&self) -> bool {
+        self.time < self.old_promises_until && !is_off(Mechanism::WaitAfterRestore)
     }
 
     /// Until when a lease neither expires nor becomes free, because sessions of an old cluster may have promised more
     /// than its record says. They know nothing of leases that began after the restore.
     pub(super) fn held_for_old_promises(&self, lease: &Lease) -> ClusterTime {
         let is_new = lease.born > LogIndex(0) && self.format >= FORMAT_LEASES_FOLLOW;
-        if is_new || is_off(Mechanism::WaitAfterRestore) { ClusterTime::ZERO } else { self.grants_held_until }
+        if is_new || is_off(Mechanism::WaitAfterRestore) {
+            ClusterTime::ZERO
+        } else {
+            self.old_promises_until
+        }
     }
 
-    /// Until when nothing is granted because the cluster was founded from an old one's rows; zero: never held.
+    /// Until when nothing is granted because the cluster was founded from an old one's rows. Zero: nothing was held,
+    /// or the frontends have ended the wait.
     #[must_use]
     pub fn grants_held_until(&self) -> ClusterTime {
-        self.grants_held_until
+        if self.old_frontends.end_the_wait() { ClusterTime::ZERO } else { self.old_promises_until }
     }
 
     /// Whether rows of an old cluster were taken and no cluster was founded from them yet.

@@ -9,9 +9,11 @@
 //! The work of one apply is bounded: it does at most [`STEP_MAX`] of the changes that are due. The next command does
 //! more.
 
+mod address_spans;
 mod command;
 mod due;
 mod founding;
+mod handover;
 mod hosts;
 pub mod invariants;
 mod leases;

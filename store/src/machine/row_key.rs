@@ -20,6 +20,7 @@ pub(super) enum RowKey {
     Version(u64),
     Host(u64),
     Reservation(Prefix),
+    Handover,
 }
 
 impl RowKey {
@@ -56,6 +57,7 @@ impl RowKey {
                 key.extend(number.to_be_bytes());
             }
             Self::Written => key.push(10),
+            Self::Handover => key.push(16),
             Self::Registration(address) => {
                 key.push(11);
                 key.extend(address.to_be_bytes());
@@ -109,6 +111,7 @@ impl RowKey {
             13 => Self::Version(number(rest)?),
             14 => Self::Host(number(rest)?),
             15 => Self::Reservation(prefix(rest)?),
+            16 => Self::Handover,
             _ => return None,
         })
     }

@@ -5,6 +5,7 @@
 
 use super::Machine;
 use super::command::check_format;
+use super::handover::OldFrontends;
 use super::leases::Conflict;
 use super::network::{Allowances, PoolState};
 use super::outcome::Applied;
@@ -63,7 +64,8 @@ impl Machine {
             .chain(self.granted_before.spans().map(|(first, _)| RowKey::GrantedBefore(first)))
             .chain(self.versions.keys().map(|k| RowKey::Version(*k)))
             .chain(self.hosts.keys().map(|k| RowKey::Host(*k)))
-            .chain(self.reservations.keys().map(|k| RowKey::Reservation(*k)));
+            .chain(self.reservations.keys().map(|k| RowKey::Reservation(*k)))
+            .chain([RowKey::Handover]);
         keys.filter_map(|k| self.row(k).map(|value| (k.encode(), value)))
     }
 
@@ -95,6 +97,7 @@ impl Machine {
                 v1::HistoryRow { format_version: self.format(), first: first.to_be_bytes().to_vec(), last }
                     .encode_to_vec()
             }
+            RowKey::Handover => self.old_frontends.to_row(self.format())?.encode_to_vec(),
             RowKey::Version(number) => self.versions.get(&number)?.encode_to_vec(),
             RowKey::Host(number) => v1::Host::from(self.hosts.get(&number)?.as_ref()).encode_to_vec(),
             RowKey::Reservation(prefix) => self.reservations.get(&prefix)?.to_row().encode_to_vec(),
@@ -117,7 +120,7 @@ impl Machine {
             next_id: self.next_id,
             acked_until_max_ms: self.leases.acked_until_max().as_millis(),
             applied_index: self.applied.0,
-            grants_held_until_ms: self.grants_held_until.as_millis(),
+            grants_held_until_ms: self.old_promises_until.as_millis(),
             restoring: self.restoring,
             timing_max,
             timing_lowering,
@@ -191,6 +194,11 @@ impl Machine {
                 }
                 self.granted_before.read(first, last);
             }
+            RowKey::Handover => {
+                let row: v1::HandoverRow = decode(value)?;
+                check(row.format_version)?;
+                self.old_frontends = OldFrontends::from_row(&row).map_err(text)?;
+            }
             RowKey::Version(number) => self.versions.read(number, decode(value)?),
             RowKey::Host(number) => {
                 self.hosts.read(number, (&decode::<v1::Host>(value)?).try_into().map_err(text)?)
@@ -219,7 +227,7 @@ impl Machine {
         self.next_id = row.next_id;
         self.leases.read_acked_until_max(ClusterTime::from_millis(row.acked_until_max_ms));
         self.applied = LogIndex(row.applied_index);
-        self.grants_held_until = ClusterTime::from_millis(row.grants_held_until_ms);
+        self.old_promises_until = ClusterTime::from_millis(row.grants_held_until_ms);
         self.restoring = row.restoring;
         self.allowances = Allowances::from_row(row);
         if let Some(state) = &row.reservations {

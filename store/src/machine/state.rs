@@ -1,10 +1,12 @@
 //! What the machine holds. Records and single values are rows on disk (`rows`). What follows from them is made anew
 //! when they are read.
 
+use super::address_spans::AddressSpans;
 use super::due::Reminders;
+use super::handover::OldFrontends;
 use super::hosts::{HostTable, ReservationTable};
 use super::leases::{Conflict, LeaseTable};
-use super::network::{Allowances, GrantedBefore, PoolTable, Unsettled};
+use super::network::{Allowances, PoolTable, Unsettled};
 use super::ranges::RangeTable;
 use super::reconfigure::Reconfigure;
 use super::records::Records;
@@ -46,15 +48,17 @@ pub struct Machine {
     pub(super) registrations: Records<u128, Arc<Registration>>,
     /// Drained frontends. They give their ranges back and get no new ones until they are told to serve again.
     pub(super) draining: BTreeSet<FrontendId>,
-    /// Nothing is granted before this moment, because the cluster was founded from an old one's rows.
-    pub(super) grants_held_until: ClusterTime,
+    /// Until this moment, promises may be in force of an old cluster from whose rows this one was founded.
+    pub(super) old_promises_until: ClusterTime,
+    /// What the frontends of that cluster have handed over.
+    pub(super) old_frontends: OldFrontends,
     /// Rows of an old cluster were taken, and nothing is founded yet.
     pub(super) restoring: bool,
     pub(super) allowances: Allowances,
     /// The secret from which clients' reconfigure keys are derived, and the number of orders to ask clients.
     pub(super) reconfigure: Reconfigure,
     /// Addresses that were granted by pools, or parts of pools, that no longer exist.
-    pub(super) granted_before: GrantedBefore,
+    pub(super) granted_before: AddressSpans,
     /// By number, the latest ones.
     pub(super) conflicts: Records<u64, Conflict>,
     /// Rows to write, besides those that tables note.

@@ -327,9 +327,11 @@ pub(super) fn size(command: &Command) -> (usize, usize) {
     let extra = |e: &leasehold_proto::lease::LeaseExtra| {
         e.relay.as_ref().map_or(0, |r| r.relay_chain.len()) + e.name.as_ref().map_or(0, |n| n.fqdn.len())
     };
-    let updates = batch.updates.len() + batch.fixed.len();
-    let extras: usize =
-        batch.updates.iter().chain(&batch.fixed).filter_map(|u| u.extra.as_deref()).map(extra).sum();
-    let items = 1 + updates + batch.requests.len() + batch.returned.len();
+    let (old_leases, old_ranges) =
+        batch.handover.as_ref().map_or((&[][..], 0), |h| (&h.leases, h.ranges.len()));
+    let all = batch.updates.iter().chain(&batch.fixed).chain(old_leases);
+    let updates = all.clone().count();
+    let extras: usize = all.filter_map(|u| u.extra.as_deref()).map(extra).sum();
+    let items = 1 + updates + batch.requests.len() + batch.returned.len() + old_ranges;
     (1 + updates, extras + items * UPDATE_BYTES)
 }

@@ -245,7 +245,10 @@ impl Frontend {
                 self.ranges.remove(&range.range);
             }
             StoreEvent::Network(network) => self.network = Some(network),
-            StoreEvent::PoolDry { .. } | StoreEvent::Superseded { .. } | StoreEvent::GiveBack { .. } => {}
+            StoreEvent::Forgotten(_)
+            | StoreEvent::PoolDry { .. }
+            | StoreEvent::Superseded { .. }
+            | StoreEvent::GiveBack { .. } => {}
             StoreEvent::Host(HostEvent::Reservation(reservation)) => {
                 drop(self.reserved.insert(reservation.prefix, reservation))
             }
@@ -272,6 +275,7 @@ impl Frontend {
             closing: false,
             registrations: Vec::new(),
             fixed: Vec::new(),
+            handover: None,
         };
         change(&mut batch);
         let batch = Arc::new(batch);

@@ -111,6 +111,8 @@ counts! {
     declarations_refused,
     /// Frontends drained, or told to serve again.
     drains,
+    /// Restored clusters whose frontends ended the wait early.
+    waits_ended_early,
     /// Steps that the store took by itself under `[auto]`.
     auto_steps,
     /// Configurations taken.

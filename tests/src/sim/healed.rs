@@ -10,6 +10,7 @@ use super::plan::Flavour;
 use super::report::Kind;
 use super::world::{World, note};
 use leasehold_proto::lease::LeaseState;
+use leasehold_proto::time::ClusterTime;
 use leasehold_store::machine::RangeStanding;
 use std::time::Duration;
 
@@ -139,6 +140,10 @@ impl World {
         self.counts.adopted = counters.adopted;
         self.counts.registrations = counters.registrations;
         self.counts.registrations_refused = counters.registrations_refused;
+        let machine = &self.store.reference;
+        let is_restored = machine.cluster().is_some_and(|(_, incarnation)| incarnation > 1);
+        self.counts.waits_ended_early +=
+            u64::from(is_restored && machine.grants_held_until() == ClusterTime::ZERO);
         self.count_conflicts();
         for (reason, count) in &counters.refused {
             *self.counts.refused.entry(format!("{reason:?}")).or_default() += count;

@@ -19,6 +19,7 @@ fn batch(sequence: u64) -> ToStore {
         closing: false,
         registrations: Vec::new(),
         fixed: Vec::new(),
+        handover: None,
     }))
 }
 

@@ -338,6 +338,7 @@ impl World {
             closing: false,
             registrations: Vec::new(),
             fixed: Vec::new(),
+            handover: None,
         };
         change(&mut batch);
         self.say(id, ToStore::Batch(Arc::new(batch)));

@@ -102,8 +102,8 @@ impl Machine {
 
     /// Promises to somebody who is not to have it any more: the one on record, and those that may be untold.
     fn fixed_promises<'m>(&'m self, record: &'m ReservationRecord) -> impl Iterator<Item = Until<'m>> {
-        let restore = (record.wait.is_some() && self.grants_are_held())
-            .then_some((Obstacle::Restore, self.grants_held_until));
+        let restore = (record.wait.is_some() && self.old_promises_may_hold())
+            .then_some((Obstacle::Restore, self.old_promises_until));
         let former =
             record.wait.as_ref().and_then(|wait| wait.former).filter(|_| !is_off(Mechanism::ReservationEnds));
         let promises = former.into_iter().flat_map(move |former| {

@@ -93,7 +93,7 @@ impl Machine {
                 let (first, last) = (inquiry.prefix.bits(), inquiry.prefix.last_bits());
                 let mut budget = LOOK_MAX;
                 let is_held = self.held_by_others(inquiry.pool, first, last, &mut budget);
-                if is_held || self.grants_are_held() { Promiser::Unknown } else { Promiser::Nobody }
+                if is_held || self.old_promises_may_hold() { Promiser::Unknown } else { Promiser::Nobody }
             }
         }
     }

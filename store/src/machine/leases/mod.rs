@@ -2,13 +2,15 @@
 //!
 //! [`LeaseTable`] owns the records and what follows from them. `update` takes what sessions tell of leases,
 //! `told_times` bounds the times in it, `adoption` judges leases without a record (R7). `expiry` ends leases when their
-//! time is over, `freeing` makes ended ones free (R2). `conflicts` records R8 and R9.
+//! time is over, `freeing` makes ended ones free (R2), `forgetting` drops old free ones. `conflicts` records R8 and R9.
+//! `handed_over` takes leases of a lost cluster.
 
 mod adoption;
 mod conflicts;
 mod expiry;
 mod forgetting;
 mod freeing;
+mod handed_over;
 mod queues;
 mod table;
 mod told_times;

@@ -74,7 +74,7 @@ impl Machine {
         if lowering.unread.is_some_and(|index| self.sessions.all_have_read(index)) {
             lowering = Lowering { unread: None, until: lowering.until.min(self.told_promises_over()) };
         }
-        if self.time < lowering.until.max(self.grants_held_until) {
+        if self.time < lowering.until.max(self.old_promises_until) {
             self.allowances.lowering = Some(lowering);
         } else {
             self.allowances = Allowances { largest: Some(configured), lowering: None };

@@ -19,6 +19,5 @@ mod spreading;
 mod versions;
 
 pub(super) use allowances::Allowances;
-pub(super) use granted_before::GrantedBefore;
 pub(super) use pool::{PoolState, PoolTable};
 pub(super) use settling::Unsettled;

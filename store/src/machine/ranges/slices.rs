@@ -113,6 +113,10 @@ impl Machine {
     pub(super) fn is_slice_held(&self, pool: PoolId, slice: u64, budget: &mut usize) -> bool {
         let bounds = self.pools.get(&pool).and_then(|p| p.offered_bounds(slice));
         let Some((first, last)) = bounds else { return true };
+        if self.is_closed_by_old_cluster(first, last) {
+            *budget = budget.saturating_sub(1);
+            return true;
+        }
         // What a pool offers can overlap only with pools that are retired or cut. There may be thousands of others, and
         // this is asked for each slice.
         let former = self.unsettled.pools.iter().filter_map(|id| self.pools.get(id));

@@ -69,6 +69,9 @@ impl Machine {
             self.look_again(epoch);
         }
         let refused = self.take_updates(epoch, batch, out);
+        if let Some(part) = &batch.handover {
+            self.take_handover(epoch, part, out);
+        }
         self.take_fixed(epoch, &batch.fixed, out);
         self.take_registrations(epoch, &batch.registrations, out);
         self.take_back(epoch, &batch.returned, out);

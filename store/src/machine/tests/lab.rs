@@ -188,6 +188,7 @@ impl Lab {
             closing: false,
             registrations: Vec::new(),
             fixed: Vec::new(),
+            handover: None,
         }
     }
 

@@ -8,6 +8,7 @@ mod conflicts;
 mod ending;
 mod forgetting;
 mod formats;
+mod handover;
 mod heirs;
 mod hosts;
 

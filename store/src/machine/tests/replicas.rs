@@ -150,6 +150,7 @@ fn command(machine: &Machine, step: &Step) -> Vec<Command> {
                 closing: *closing,
                 registrations: Vec::new(),
                 fixed: Vec::new(),
+                handover: None,
             }))]
         }
     }

@@ -155,6 +155,7 @@ impl Play {
             closing: false,
             registrations: Vec::new(),
             fixed: Vec::new(),
+            handover: None,
         };
         fill(&mut batch);
         let from = self.stream.len();

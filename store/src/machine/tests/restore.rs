@@ -54,7 +54,7 @@ fn founded_anew(old: &Lab, without_waiting: bool) -> Lab {
 }
 
 /// Founds a new cluster from the rows of an old one, which come in pieces of three.
-fn founded_as(old: &Lab, how: Restored) -> Lab {
+pub(super) fn founded_as(old: &Lab, how: Restored) -> Lab {
     let mut lab = Lab::blank(old.now());
     for (place, piece) in rows(old).chunks(3).enumerate() {
         let applied =
@@ -67,7 +67,7 @@ fn founded_as(old: &Lab, how: Restored) -> Lab {
     lab
 }
 
-fn wait_secs() -> u64 {
+pub(super) fn wait_secs() -> u64 {
     let span = AUTONOMY_SECS + u64::from(VALID_SECS / 4 + VALID_SECS + MCLT_SECS);
     span + 6 + span / 1000 + 1
 }

@@ -45,6 +45,7 @@ impl Admin for AdminService {
             relationships: view::relationships(&replica),
             incarnation: u32::from(incarnation),
             grants_held_until_ms: replica.machine.grants_held_until().as_millis(),
+            frontends_awaited: replica.machine.awaited_frontends().map(ToString::to_string).collect(),
             pools_not_held: replica.machine.pools_ahead().map(str::to_owned).collect(),
             warnings,
             reservations: reserved.all,

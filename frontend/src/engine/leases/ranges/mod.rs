@@ -312,6 +312,21 @@ impl Ranges {
         self.infos.iter().filter(|(_, info)| info.is_owned_by(me)).map(|(id, _)| *id).collect()
     }
 
+    /// The ranges that other sessions own, and those that are closed.
+    pub(super) fn of_others(&self, me: Epoch) -> Vec<RangeRecord> {
+        let owned =
+            self.infos.iter().filter(|(_, info)| info.closed || ![me, Epoch::NONE].contains(&info.owner));
+        let record = |(range, info): (&RangeId, &RangeInfo)| RangeRecord {
+            range: *range,
+            owner: info.owner,
+            frontend: info.frontend.clone(),
+            closed: info.closed,
+            fresh: false,
+            replaced: false,
+        };
+        owned.map(record).collect()
+    }
+
     /// Whether this session has any range.
     fn has_any(&self, me: Epoch) -> bool {
         self.infos.values().any(|info| info.is_owned_by(me))

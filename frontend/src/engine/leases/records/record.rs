@@ -147,6 +147,16 @@ impl Record {
         if kind == UpdateKind::Promise {
             self.promises_in_flight = self.promises_in_flight.saturating_add(1);
         }
+        self.update(kind, binding, with_extra)
+    }
+
+    /// The record as an update.
+    pub(in crate::engine::leases) fn update(
+        &self,
+        kind: UpdateKind,
+        binding: BindingKey,
+        with_extra: bool,
+    ) -> LeaseUpdate {
         LeaseUpdate {
             kind,
             prefix: self.prefix(),

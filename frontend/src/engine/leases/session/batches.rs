@@ -168,6 +168,7 @@ impl Leases {
             || self.inquiries.wants_batch()
             || self.records.registered.is_dirty()
             || self.fixed.has_untold()
+            || self.has_more_to_hand_over()
             || wants_ranges
             || self.needs_proof_of_time(now)
             || self.needs_batch_to_catch_up()
@@ -236,6 +237,7 @@ impl Leases {
             fixed,
             closing,
             registrations: self.records.registered.next_updates(room),
+            handover: self.next_handover(room),
         });
         self.inquiries.batch_made();
         self.session.sent(now, Arc::clone(&batch), told_before);

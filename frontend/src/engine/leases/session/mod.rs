@@ -14,12 +14,14 @@ mod catching_up;
 mod connection;
 mod dirty;
 mod events_read;
+mod handover;
 mod life;
 mod outcome;
 
 pub(in crate::engine) use catching_up::CATCH_UP_WITHIN;
 pub(super) use connection::Connection;
 pub(super) use dirty::DirtyQueue;
+pub(super) use handover::OldKnowledge;
 
 use super::{Leases, News};
 use batches::Batches;
@@ -171,6 +173,7 @@ impl Leases {
         let is_new_session = welcome.epoch != self.session.epoch;
         if is_new_session {
             self.replace_session(welcome.epoch);
+            self.begin_handover(welcome.epoch);
         }
         if !welcome.resumed {
             self.untold_outcomes(now, welcome.applied_sequence, news);
@@ -201,6 +204,7 @@ impl Leases {
             // more.
             RefusalReason::Superseded => self.superseded(self.session.events.read, news),
             RefusalReason::UnknownSession if !self.session.is_superseded() => {
+                self.keep_for_handover();
                 self.replace_session(Epoch::NONE);
             }
             _ => {}

@@ -86,6 +86,9 @@ impl Leases {
         for range in &batch.returned {
             self.ranges.return_answered(*range, batch.sequence);
         }
+        if batch.handover.as_ref().is_some_and(|part| part.is_last) {
+            self.old_knowledge = None;
+        }
         if batch.closing {
             self.session.stop = Stop::Closed;
         }
