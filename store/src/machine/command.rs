@@ -47,6 +47,9 @@ pub(super) const FORMAT_VERSIONS_KEPT: u32 = 3;
 /// back for what was acknowledged later.
 pub(super) const FORMAT_WAITS_END: u32 = 3;
 
+/// Since this format, a promise that is told after the end of a quarantine puts the address back into it.
+pub(super) const FORMAT_QUARANTINE_RESUMES: u32 = 3;
+
 /// Since this format, frontends hand over what they know to a cluster that was founded anew.
 pub(super) const FORMAT_HANDOVER: u32 = 3;
 

@@ -5,7 +5,7 @@
 use super::freeing::could_have_extended;
 use super::told_times::promises_alike;
 use crate::machine::Machine;
-use crate::machine::command::{FORMAT_LEASES_FOLLOW, FORMAT_TIMES_BOUNDED};
+use crate::machine::command::{FORMAT_LEASES_FOLLOW, FORMAT_QUARANTINE_RESUMES, FORMAT_TIMES_BOUNDED};
 use crate::machine::network::PoolState;
 use crate::machine::outcome::{Applied, Audience};
 use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
@@ -210,10 +210,15 @@ impl Machine {
             lease.state_since = self.time;
             self.counters.reactivated += 1;
         }
+        // Its quarantine ended before this promise was told. It must not become free while the promise is in force.
+        let is_declined_anew = record.state == LeaseState::Reset && self.format >= FORMAT_QUARANTINE_RESUMES;
+        if is_declined_anew {
+            lease.state = LeaseState::Abandoned;
+        }
         self.put_lease(lease);
         // The session that made the record active again is told too. Its stream first tells it that the lease had
         // ended.
-        self.tell_lease(update, home.audience(epoch, revived || goes_over), out);
+        self.tell_lease(update, home.audience(epoch, revived || is_declined_anew || goes_over), out);
         if let Some(before) = before.filter(|before| *before != home.relationship) {
             self.tell_lease(update, Audience::Relationship(before), out);
         }

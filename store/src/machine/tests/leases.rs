@@ -274,3 +274,35 @@ fn sec_01_nor_do_those_that_a_gone_session_holds_back() {
     }
     assert!(lab.machine.due.len() < 1100, "{} reminders of 1 lease", lab.machine.due.len());
 }
+
+#[test]
+fn r2_a_promise_that_is_told_after_the_quarantine_keeps_the_address_from_becoming_free() {
+    let mut wire = super::lab::network();
+    wire.pools[0].decline_quarantine_secs = 10;
+    wire.pools[0].autonomy_ms = 100_000_000;
+    let mut lab = Lab::new();
+    lab.configure(&wire);
+    let (a, cut_off) = (lab.open("a"), lab.open("b"));
+    lab.grant(a, 1);
+    lab.promise(a, address(0x10), 1).unwrap();
+    lab.acknowledge(cut_off);
+    let mut decline = lab.update(UpdateKind::Decline, address(0x10), 1);
+    decline.base_version = lab.index();
+    lab.tell(a, decline).unwrap();
+    lab.pass_with(a, u64::from(super::lab::VALID_SECS) + 30);
+    assert_eq!(lab.state(address(0x10)), LeaseState::Reset);
+
+    let late = lab.update(UpdateKind::Promise, address(0x10), 1);
+    let until = late.valid_until;
+    lab.tell(cut_off, late).unwrap();
+    while lab.now() < until {
+        lab.acknowledge(a);
+        lab.acknowledge(cut_off);
+        assert_eq!(lab.state(address(0x10)), LeaseState::Abandoned);
+        lab.pass(10);
+    }
+    lab.pass(30);
+    lab.acknowledge(a);
+    lab.acknowledge(cut_off);
+    assert_eq!(lab.state(address(0x10)), LeaseState::Free);
+}
