@@ -230,7 +230,7 @@ impl Engine {
                     self.desk(now, replies).store_answers();
                 }
                 News::RangeGranted(pool) | News::PoolWord(pool) => self.desk(now, replies).range_came(*pool),
-                News::Welcomed { .. } if self.leases.is_loaded() => self.desk(now, replies).store_answers(),
+                News::ReadWhatWasMissed => self.desk(now, replies).store_answers(),
                 News::ReconfigureSecret { secret, orders } => {
                     self.exchange.set_reconfigure_secret(secret, *orders);
                 }

@@ -137,6 +137,7 @@ impl Reporter {
                 News::RangeGranted(pool) => tracing::debug!(%pool, "a range was granted"),
                 News::Relays { .. }
                 | News::LookedUp { .. }
+                | News::ReadWhatWasMissed
                 | News::CaughtUp
                 | News::Decided { .. }
                 | News::PoolWord(_)

@@ -112,6 +112,7 @@ impl World {
                 StoreEvent::Forgotten(lease) => {
                     note!(self, "  {} is forgotten", lease.prefix);
                     self.counts.leases_forgotten += 1;
+                    self.forgotten_at.insert(lease.prefix, index);
                 }
                 StoreEvent::Range(range) if range.replaced && !range.closed => {
                     self.counts.ranges_replaced += 1

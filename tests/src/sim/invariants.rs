@@ -177,7 +177,8 @@ impl World {
                         || (lease.binding == update.binding
                             && (update.kind != UpdateKind::Promise || lease.acked_until >= update.ack_until))
                 });
-                if !kept {
+                let is_forgotten = self.forgotten_at.get(&update.prefix).is_some_and(|at| *at >= index);
+                if !kept && !is_forgotten {
                     lost = Some(format!(
                         "{:?} of {} was acknowledged as of index {index} and is not in the store",
                         update.kind, update.prefix

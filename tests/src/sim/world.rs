@@ -24,7 +24,7 @@ use super::services::services_rng;
 use super::store::Store;
 use leasehold_proto::session::SessionBatch;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::words::{Duid, Epoch, FrontendId, Prefix, RangeId, UpdateSeq};
+use leasehold_proto::words::{Duid, Epoch, FrontendId, LogIndex, Prefix, RangeId, UpdateSeq};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use std::cmp::Reverse;
@@ -158,6 +158,8 @@ pub(super) struct World {
     pub(super) held_before: BTreeMap<Prefix, usize>,
     /// The last owner of each range, for counting.
     pub(super) last_owners: BTreeMap<RangeId, Option<FrontendId>>,
+    /// The log index at which the store last forgot each free lease.
+    pub(super) forgotten_at: BTreeMap<Prefix, LogIndex>,
     /// The latest end that was ever acknowledged for each holding.
     pub(super) acknowledged: BTreeMap<(Prefix, Vec<u8>, u32), ClusterTime>,
     /// The latest end that each client was given for each lease: by prefix, DUID and IAID.
@@ -232,6 +234,7 @@ impl World {
             weather: Weather::FAIR,
             held_before: BTreeMap::new(),
             last_owners: BTreeMap::new(),
+            forgotten_at: BTreeMap::new(),
             acknowledged: BTreeMap::new(),
             told: BTreeMap::new(),
             rogue_batches: BTreeMap::new(),

@@ -54,6 +54,9 @@ impl<S: ReplySink> Desk<'_, S> {
             // The message was parked for the same before. The caller parks it again with its first arrival time, so
             // that it does not wait longer in all.
             (Err(Discard::AdoptionPending), _) if occasion == Occasion::AskedAnew => true,
+            (Err(Discard::UnrecordedLease), _) if occasion == Occasion::AskedAnew => {
+                !self.leases.has_read_what_it_missed()
+            }
             (Err(Discard::RangePending), _) if matches!(occasion, Occasion::RangeCame { .. }) => true,
             (Err(Discard::AdoptionPending), Some(duid)) => {
                 let client = self.leases.client_hash(at.link_id(), duid);
@@ -66,7 +69,7 @@ impl<S: ReplySink> Desk<'_, S> {
             // The store may answer again before the client would send the message once more.
             (Err(Discard::UnrecordedLease), Some(duid))
                 if matches!(occasion, Occasion::Arrived | Occasion::CaughtUp { .. })
-                    && !self.leases.is_connected() =>
+                    && !self.leases.has_read_what_it_missed() =>
             {
                 let client = self.leases.client_hash(at.link_id(), duid);
                 self.park(key, Waiting::Decision(client), sender.packet)

@@ -109,7 +109,7 @@ fn has_fresh_lease(cx: &Context<'_, '_>, leases: &Leases, ia: &Ia<'_>) -> bool {
 
 /// Whether this frontend would know of a reservation that began or ended a moment ago.
 pub(super) fn is_up_to_date(leases: &Leases) -> bool {
-    leases.is_connected() && leases.knows_reservations()
+    leases.has_read_what_it_missed() && leases.knows_reservations()
 }
 
 /// Which of a host's leases go into this IA. Each stays in the IA that names it. The others go to the IAs that have none

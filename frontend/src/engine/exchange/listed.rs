@@ -65,7 +65,7 @@ pub(super) fn judge(
     }
     // An off-link address is useless here, wherever it comes from (SV-332). While cut off from the store this is not
     // certain: the link may have got another prefix since.
-    if cx.is_off_link(prefix) && leases.is_connected() {
+    if cx.is_off_link(prefix) && leases.has_read_what_it_missed() {
         return ListedLease::NotTheirs;
     }
     // A free lease is treated as if it had no record. If its pool was removed, nobody can have promised it.
@@ -83,7 +83,9 @@ pub(super) fn judge(
     let Some(pool) = leases.pool_of(prefix) else {
         return match cx.topology.pool_of(prefix) {
             // The lease belongs to another link. Clients can bring a prefix along from there.
-            Some(pool) if pool.link != cx.link.id && leases.is_connected() => ListedLease::NotTheirs,
+            Some(pool) if pool.link != cx.link.id && leases.has_read_what_it_missed() => {
+                ListedLease::NotTheirs
+            }
             Some(_) => OTHERS,
             // While cut off, this frontend may not know yet that a pool has grown, or of a reservation.
             None if !is_up_to_date(leases) => ListedLease::Doubtful(Discard::UnrecordedLease),

@@ -31,7 +31,7 @@ fn policy(cx: &Context<'_, '_>, leases: &Leases) -> RenewPolicy {
     if !cx.link.other_servers {
         return RenewPolicy { when_unknown: WhenUnknown::Create, not_found: NotFound::PassedOver };
     }
-    let knows_all = cx.sole_server && leases.is_loaded() && leases.is_connected();
+    let knows_all = cx.sole_server && leases.is_loaded() && leases.has_read_what_it_missed();
     let when_unknown = match cx.link.rapid_commit {
         true => WhenUnknown::Create,
         false if knows_all && !names_others_lease(cx, leases) => WhenUnknown::NoBinding,

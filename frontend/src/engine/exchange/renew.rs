@@ -24,8 +24,14 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
     let policy = RenewPolicy { when_unknown: WhenUnknown::Create, not_found: NotFound::Withdrawn };
     let mut plan = extend_all(cx, leases, policy)?;
     // If one IA is left to the partner, all are. After any Reply the client would not send this Renew again.
-    if plan.ias.iter().any(|ia| ia.outcome == IaOutcome::LeftAlone(Discard::NotOurs)) {
+    let leaves = |reason| plan.ias.iter().any(|ia| ia.outcome == IaOutcome::LeftAlone(reason));
+    if leaves(Discard::NotOurs) {
         return Err(Discard::NotOurs);
+    }
+    // The partner may have given that lease and answer in full. Dhcpcd takes the first Reply, and forgets what it lacks.
+    let is_first = || cx.message.elapsed_ms() == 0 && cx.relationship.secondary.is_some();
+    if leaves(Discard::UnrecordedLease) && !leases.has_read_what_it_missed() && is_first() {
+        return Err(Discard::UnrecordedLease);
     }
     plan.settle()?;
     Ok(plan)

@@ -227,6 +227,8 @@ pub enum News {
     ClocksStoodStill,
     /// Everything has been read that the partner had committed when this frontend began to catch up.
     CaughtUp,
+    /// The session was resumed, and has read the events that it missed.
+    ReadWhatWasMissed,
     /// The store refused or ended the connection.
     ConnectionRefused(Refused),
     /// All questions about leases without a record that this client claims (R7) are decided. If a lease is the

@@ -42,6 +42,7 @@ impl World {
             state.flush_due = false;
             state.tick_pending = false;
         }
+        self.forgotten_at.clear();
         self.store.log.clear();
         self.store.tail.clear();
         self.store.leader = None;

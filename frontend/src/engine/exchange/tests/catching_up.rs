@@ -147,3 +147,25 @@ fn a_message_whose_link_gets_another_number_while_it_waits_is_answered_once() {
     }
     assert_eq!((answers, lab.engine.status(lab.now).parked_messages), (1, 0));
 }
+
+#[test]
+fn a_frontend_that_comes_back_reads_what_it_missed_before_it_withdraws_a_lease() {
+    let (mut lab, fixed) = (Lab::new(), "2001:db8:1::90");
+    lab.commit();
+    lab.engine.disconnected(lab.now);
+    assert!(lab.send(Msg::renew().na(1, &[fixed])).is_none());
+    assert!(lab.resume().is_empty() && lab.liveness("fe-b", false).is_empty());
+    reserve(&mut lab, &host(DUID, &[fixed]), &Access::Open);
+    let replies = lab.commit();
+    assert_eq!((replies.len(), replies[0].na().one()), (1, prefix(fixed)));
+}
+
+#[test]
+fn cut_off_a_frontend_leaves_a_first_renew_that_it_could_answer_only_in_part_to_its_partner() {
+    let mut lab = Lab::new();
+    lab.send(request()).expect("a Reply");
+    lab.engine.disconnected(lab.now);
+    let renew = || Msg::renew().na(1, &[OWN]).na(2, &[PARTNERS]);
+    assert!(lab.send(renew()).is_none() && lab.wait(10_000).is_empty());
+    assert_eq!(lab.send(renew().elapsed_ms(10_000)).expect("a Reply").ias.len(), 1);
+}

@@ -220,6 +220,24 @@ impl Lab {
         lab
     }
 
+    /// The frontend connects again, and the store resumes its session. Nothing was under way.
+    pub(super) fn resume(&mut self) -> Vec<Answered> {
+        self.engine.connected(self.now);
+        self.drain();
+        self.apply(FromStore::Welcome(Welcome {
+            epoch: Epoch(EPOCH),
+            index: LogIndex(self.index),
+            resumed: true,
+            applied_sequence: UpdateSeq(0),
+            network: None,
+            supersedes: Epoch::NONE,
+            draining: false,
+            reconfigure_secret: None,
+            reconfigure_orders: 0,
+            hosts_follow: false,
+        }))
+    }
+
     pub(super) fn load_done(&mut self) -> Vec<Answered> {
         let done = LoadChunk {
             leases: vec![],

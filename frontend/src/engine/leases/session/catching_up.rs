@@ -43,12 +43,22 @@ impl Leases {
 
     /// Whether the awaited batch has yet to be made.
     pub(super) fn needs_batch_to_catch_up(&self) -> bool {
-        self.session.catching_up.is_some_and(|wait| wait.batch == self.session.next_sequence())
+        let next = Some(self.session.next_sequence());
+        self.session.catching_up.map(|wait| wait.batch) == next || self.session.missed_before == next
+    }
+
+    /// Whether this frontend is connected, and has read what happened while it was not. Before that, a lease or a pool that
+    /// it does not know may exist all the same.
+    pub(in crate::engine) fn has_read_what_it_missed(&self) -> bool {
+        self.is_connected() && self.session.missed_before.is_none()
     }
 
     pub(super) fn note_caught_up(&mut self, answered: UpdateSeq, news: &mut Vec<News>) {
         if self.session.catching_up.take_if(|wait| answered >= wait.batch).is_some() {
             news.push(News::CaughtUp);
+        }
+        if self.session.missed_before.take_if(|batch| answered >= *batch).is_some() {
+            news.push(News::ReadWhatWasMissed);
         }
     }
 }

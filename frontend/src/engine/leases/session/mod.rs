@@ -30,7 +30,7 @@ use events_read::EventsRead;
 use leasehold_proto::pool::Pool;
 use leasehold_proto::session::{Heartbeat, Hello, InterfaceHealth, RefusalReason, Refused, ToStore, Welcome};
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::words::Epoch;
+use leasehold_proto::words::{Epoch, UpdateSeq};
 use life::{Life, Stop};
 use std::sync::Arc;
 
@@ -50,6 +50,8 @@ pub(super) struct Session {
     /// Since when the store has not extended it, while it is in no relationship.
     left_out_since: Option<LocalTime>,
     catching_up: Option<CatchingUp>,
+    /// After a resume: the batch whose answer comes after all events that the session has missed.
+    missed_before: Option<UpdateSeq>,
     events: EventsRead,
     batches: Batches,
 }
@@ -175,6 +177,7 @@ impl Leases {
             self.replace_session(welcome.epoch);
             self.begin_handover(welcome.epoch);
         }
+        self.session.missed_before = welcome.resumed.then(|| self.session.next_sequence());
         if !welcome.resumed {
             self.untold_outcomes(now, welcome.applied_sequence, news);
             self.load.begin(self.records.len() > 0);
