@@ -160,7 +160,8 @@ impl Machine {
         }
         // With a later network, pools may have other numbers and frontends may have joined.
         let is_known = old.is_some() && part.network_version <= self.old_frontends.network_version;
-        let mut fits = is_known;
+        // With an earlier one, the session may have been one of a blank cluster that was founded by mistake.
+        let mut fits = is_known && part.network_version == self.old_frontends.network_version;
         if is_known {
             for lease in part.leases.iter().filter(|_| !is_off(Mechanism::HandedOverLeases)) {
                 fits &= self.take_old_lease(lease, out);

@@ -12,9 +12,14 @@ impl Machine {
     pub(in crate::machine) fn take_old_lease(&mut self, update: &LeaseUpdate, out: &mut Applied) -> bool {
         let is_active = update.kind == UpdateKind::Promise;
         if let Some(record) = self.leases.get(&update.prefix).filter(|l| l.state != LeaseState::Free) {
-            let has_ended = record.state != LeaseState::Active && record.born == LogIndex(0);
-            // The export may be behind: the address was freed and given to another client since.
-            if !(is_active && has_ended && record.binding != update.binding) {
+            // The export, or the frontend that handed over first, may be behind. An active lease counts more than one that
+            // has ended, and of two active ones that whose client was heard last.
+            let is_later = if record.binding == update.binding {
+                record.state == LeaseState::Reset
+            } else {
+                record.state.awaits_freeing() || update.client_last_contact > record.client_last_contact
+            };
+            if !(is_active && is_later && record.born == LogIndex(0)) {
                 return true;
             }
         }

@@ -63,7 +63,7 @@ fn fo_907_the_wait_ends_when_the_last_frontend_has_handed_over_and_old_leases_st
     let part = nothing(&lab, old_b);
     hand_over(&mut lab, "b", part);
     assert_eq!(granted(&mut lab, a), [0, 1, 2, 3]);
-    lab.pass_with(a, wait_secs() - 20);
+    lab.pass_with(a, wait_secs() - 90);
     assert_eq!([0x11, 0x12].map(|n| lab.state(address(n))), [LeaseState::Active, LeaseState::Reset]);
 }
 
@@ -87,9 +87,10 @@ fn fo_907_ranges_of_sessions_that_are_gone_wait_the_whole_time() {
 #[test]
 fn fo_907_any_doubt_leaves_the_wait_as_it_is() {
     type Doubt = fn(&Lab, &mut Handover);
-    let doubts: [(&str, bool, Doubt); 5] = [
+    let doubts: [(&str, bool, Doubt); 6] = [
         ("no word of an operator", false, |_, _| {}),
         ("a later network", true, |_, part| part.network_version += 1),
+        ("a session of a blank cluster", true, |_, part| part.network_version = 0),
         ("a session that is out of date", true, |_, part| part.epoch.0 -= 1),
         ("a later process of the partner", true, |lab, part| {
             part.ranges.push(range_of_a(lab, 1, Epoch(part.epoch.0 + 1), false));
@@ -106,5 +107,36 @@ fn fo_907_any_doubt_leaves_the_wait_as_it_is() {
         doubt(&lab, &mut part);
         hand_over(&mut lab, "b", part);
         assert_eq!(granted(&mut lab, a), [0; 0], "{what}");
+    }
+}
+
+#[test]
+fn fo_907_of_handovers_that_differ_the_later_lease_counts_in_any_order() {
+    for is_stale_first in [true, false] {
+        let (mut lab, [old_a, old_b]) = restored(true);
+        let mut stale = vec![
+            lab.update(UpdateKind::Promise, address(0x11), 1),
+            lab.update(UpdateKind::Release, address(0x12), 2),
+        ];
+        // Contacts run ahead of cluster time while no node leads.
+        let ended = lab.update(UpdateKind::Release, address(0x13), 4);
+        let ahead = ended.client_last_contact + std::time::Duration::from_secs(500);
+        stale.push(leasehold_proto::lease::LeaseUpdate { client_last_contact: ahead, ..ended });
+        lab.wait(10);
+        let later = vec![
+            lab.update(UpdateKind::Promise, address(0x13), 5),
+            lab.update(UpdateKind::Promise, address(0x11), 3),
+            lab.update(UpdateKind::Promise, address(0x12), 2),
+        ];
+        let mut parts = [("a", old_a, stale), ("b", old_b, later.clone())];
+        parts.rotate_left(usize::from(is_stale_first));
+        for (name, epoch, leases) in parts {
+            let part = Handover { leases, ..nothing(&lab, epoch) };
+            hand_over(&mut lab, name, part);
+        }
+        for update in later {
+            let lease = lab.lease(update.prefix);
+            assert_eq!((&lease.binding, lease.state), (&update.binding, LeaseState::Active));
+        }
     }
 }

@@ -277,7 +277,7 @@ fn sec_01_nor_do_those_that_a_gone_session_holds_back() {
 
 #[test]
 fn r2_a_promise_that_is_told_after_the_quarantine_keeps_the_address_from_becoming_free() {
-    let mut wire = super::lab::network();
+    let mut wire = network();
     wire.pools[0].decline_quarantine_secs = 10;
     wire.pools[0].autonomy_ms = 100_000_000;
     let mut lab = Lab::new();
@@ -289,7 +289,7 @@ fn r2_a_promise_that_is_told_after_the_quarantine_keeps_the_address_from_becomin
     let mut decline = lab.update(UpdateKind::Decline, address(0x10), 1);
     decline.base_version = lab.index();
     lab.tell(a, decline).unwrap();
-    lab.pass_with(a, u64::from(super::lab::VALID_SECS) + 30);
+    lab.pass_with(a, u64::from(VALID_SECS) + 30);
     assert_eq!(lab.state(address(0x10)), LeaseState::Reset);
 
     let late = lab.update(UpdateKind::Promise, address(0x10), 1);
