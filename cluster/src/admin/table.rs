@@ -100,7 +100,7 @@ pub(super) fn status(view: &StatusView) -> String {
         let earlier = match view.frontends_awaited.as_slice() {
             [] => String::new(),
             names => format!(
-                ". It ends earlier if these frontends come back without a restart: {}",
+                ". It ends earlier if these frontends hand over, which they cannot after a restart: {}",
                 names.join(", ")
             ),
         };

@@ -30,10 +30,16 @@ impl Machine {
         let in_force = self.pools.values().filter(|state| state.retired.is_none());
         let offers = self.offered(&concrete);
         let (same_classes, reserved) = (self.same_classes(&concrete), self.newly_reserved(&concrete));
+        let (open_before, open) =
+            (open_pools(in_force.clone().map(|state| &state.wire)), open_pools(&concrete.pools));
         let all = in_force.map(|state| {
+            // Clients that have left the classes of their pool stay in it as long as no other one is open to them.
+            let link = (state.wire.link.as_str(), state.wire.kind);
+            let can_move = open.contains(&link) && !open_before.contains(&link);
+            let same_classes = if can_move { &BTreeSet::new() } else { &same_classes };
             let offered = offers.get(&shape(&state.wire)).map_or(&[][..], Vec::as_slice);
             let reserved = reserved.get(&state.pool.id).copied().unwrap_or(0);
-            v1::PoolChange { reserved, ..self.change_to(state, offered, &same_classes) }
+            v1::PoolChange { reserved, ..self.change_to(state, offered, same_classes) }
         });
         all.filter(|pool| pool.run_out + pool.other_server + pool.by_class + pool.reserved > 0).collect()
     }
@@ -152,6 +158,12 @@ impl Machine {
         let active = between.filter(|(_, lease)| lease.pool == pool && lease.state == LeaseState::Active);
         u64::try_from(active.count()).unwrap_or(u64::MAX)
     }
+}
+
+/// The links and kinds of leases for which there is a pool that any new client may get a lease of.
+fn open_pools<'w>(pools: impl IntoIterator<Item = &'w v1::Pool>) -> BTreeSet<(&'w str, i32)> {
+    let open = pools.into_iter().filter(|pool| pool.classes.is_empty() && !pool.renew_only);
+    open.map(|pool| (pool.link.as_str(), pool.kind)).collect()
 }
 
 fn shape(pool: &v1::Pool) -> (&str, i32, u32) {

@@ -150,3 +150,28 @@ fn r6_a_session_that_is_proven_gone_is_forgotten_though_renewals_go_on() {
     }
     assert!(lab.machine.session(crashed).is_none());
 }
+
+#[test]
+fn a_first_open_pool_beside_one_for_a_class_is_said_to_move_clients() {
+    let mut wire = network();
+    wire.classes.push(leasehold_proto::v1::Class { name: "staff".into(), ..Default::default() });
+    wire.pools[0].classes.push("staff".into());
+    leasehold_proto::network::fill_defaults(&mut wire);
+    let mut lab = Lab::new();
+    lab.configure(&wire);
+    let a = lab.open("a");
+    lab.grant(a, 1);
+    lab.promise(a, address(0x10), 1).unwrap();
+    assert_eq!(lab.machine.consequences(&wire), []);
+    let [first, last] = [0x20, 0x2f].map(|n| address(n).bits().to_be_bytes().to_vec());
+    let open = leasehold_proto::v1::Pool {
+        name: "open".into(),
+        first,
+        last,
+        classes: Vec::new(),
+        ..wire.pools[0].clone()
+    };
+    wire.pools.push(open);
+    wire.relationships[0].pools.push("open".into());
+    assert_eq!(lab.machine.consequences(&wire)[0].by_class, 1);
+}
