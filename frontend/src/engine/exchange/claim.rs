@@ -26,7 +26,7 @@ use std::time::Duration;
 
 /// A copy of a message that comes within this time of the first one took another path; the client did not send it
 /// again. Why: the first retransmission comes 0.9 s after the message at the earliest (RFC 9915 §15).
-const COPY_WITHIN: Duration = Duration::from_millis(250);
+pub(super) const COPY_WITHIN: Duration = Duration::from_millis(250);
 
 /// The highest Elapsed Time: that, or longer.
 const ELAPSED_MS_MAX: u32 = 655_350;
@@ -293,7 +293,7 @@ fn came_again(turn: &Turn<'_>, Claimed { cause, .. }: &Claimed<'_>, message: &Cl
 
 /// A key by which a repeated message is recognized: same client, same kind, same transaction. `client`: the client's
 /// hash under a secret key, so that nobody can make the messages of two clients look alike.
-fn message_key(client: u64, message: &ClientMessage<'_>) -> u64 {
+pub(super) fn message_key(client: u64, message: &ClientMessage<'_>) -> u64 {
     let [x0, x1, x2] = message.transaction_id.0;
     client ^ u64::from(u32::from_be_bytes([message.kind.to_wire(), x0, x1, x2]))
 }

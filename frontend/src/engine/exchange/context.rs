@@ -77,6 +77,8 @@ pub(super) struct Context<'a, 'm> {
     pub(super) may_wait: bool,
     /// The message was parked for a while. Its client may have sent others since.
     pub(super) was_parked: bool,
+    /// Whether the message is left to a partner that may know more.
+    pub(super) deferral: Cell<super::second_best::Deferral>,
 }
 
 impl<'a> Context<'a, '_> {

@@ -88,6 +88,8 @@ pub(super) struct Exchange {
     /// Clients that may have an offer of a partner that this frontend cannot hear of.
     offers_apart: OffersApart,
     left_clients: second_best::LeftClients,
+    /// The messages that were deferred to the partner.
+    deferred: second_best::LeftClients,
     newcomers: Newcomers,
     rates: Rates,
     reconfigures: Reconfigures,
@@ -104,6 +106,7 @@ impl Exchange {
             heard: HeardOnLinks::default(),
             offers_apart: OffersApart::default(),
             left_clients: second_best::LeftClients::default(),
+            deferred: second_best::LeftClients::default(),
             newcomers: Newcomers::default(),
             rates: Rates::default(),
             reconfigures: Reconfigures::default(),

@@ -13,6 +13,7 @@ use super::giving::{
 };
 use super::listed::{ListedLease, extend_recorded, judge};
 use super::plan::{IaAnswer, IaOutcome, Line, Plan, Status};
+use super::second_best::defer_to_partner;
 use crate::codec::{Discard, Ia};
 use crate::engine::leases::{IaRef, Known, Leases, NoLease, Wanted};
 use leasehold_proto::lease::LeaseState;
@@ -24,14 +25,8 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
     let policy = RenewPolicy { when_unknown: WhenUnknown::Create, not_found: NotFound::Withdrawn };
     let mut plan = extend_all(cx, leases, policy)?;
     // If one IA is left to the partner, all are. After any Reply the client would not send this Renew again.
-    let leaves = |reason| plan.ias.iter().any(|ia| ia.outcome == IaOutcome::LeftAlone(reason));
-    if leaves(Discard::NotOurs) {
+    if plan.ias.iter().any(|ia| ia.outcome == IaOutcome::LeftAlone(Discard::NotOurs)) {
         return Err(Discard::NotOurs);
-    }
-    // The partner may have given that lease and answer in full. Dhcpcd takes the first Reply, and forgets what it lacks.
-    let is_first = || cx.message.elapsed_ms() == 0 && cx.relationship.secondary.is_some();
-    if leaves(Discard::UnrecordedLease) && !leases.has_read_what_it_missed() && is_first() {
-        return Err(Discard::UnrecordedLease);
     }
     plan.settle()?;
     Ok(plan)
@@ -49,6 +44,10 @@ pub(super) fn extend_all(
     let mut plan = Plan::reply();
     plan.ias.extend(cx.message.ias.iter().map(|ia| extend_ia(cx, leases, ia, policy)));
     plan.wait_for_store()?;
+    // Dhcpcd takes the first Reply, and forgets an IA that it lacks.
+    if plan.ias.iter().any(|ia| ia.outcome == IaOutcome::LeftAlone(Discard::UnrecordedLease)) {
+        defer_to_partner(cx, leases)?;
+    }
     plan.withdraw_what_ends();
     Ok(plan)
 }

@@ -11,6 +11,7 @@ use super::giving::{
     rest_of,
 };
 use super::plan::{IaAnswer, Line, Plan, Status};
+use super::second_best::defer_to_partner;
 use crate::codec::{Discard, Ia, IaKind, MessageKind};
 use crate::engine::leases::{Given, Known, Leases, NoLease};
 use leasehold_proto::words::Prefix;
@@ -20,11 +21,14 @@ use std::ops::RangeInclusive;
 /// Plans the answer to a Request. Each IA is answered independently of the others (PD-12).
 pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, Discard> {
     let mut plan = Plan::reply();
+    // In a Solicit the address is only a hint. Dhcpcd would repeat a Solicit that got NotOnLink for ever.
+    let is_asked = cx.message.kind == MessageKind::Request;
+    let is_off_link = |ia: &Ia<'_>| is_asked && names(ia).any(|prefix| cx.is_off_link(prefix));
+    if !leases.has_read_what_it_missed() && cx.message.ias.iter().any(is_off_link) {
+        defer_to_partner(cx, leases)?;
+    }
     for ia in &cx.message.ias {
-        // In a Solicit the address is only a hint. Dhcpcd would repeat a Solicit that got NotOnLink for ever.
-        let is_asked = cx.message.kind == MessageKind::Request;
-        let off_link = is_asked && names(ia).any(|prefix| cx.is_off_link(prefix));
-        plan.ias.push(if off_link {
+        plan.ias.push(if is_off_link(ia) {
             IaAnswer::with_status(ia, Status::NOT_ON_LINK)
         } else {
             fixed::answer(cx, leases, ia, Giving::Promise).unwrap_or_else(|| assign(cx, leases, ia))

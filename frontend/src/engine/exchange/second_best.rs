@@ -4,13 +4,13 @@
 //! After a crash, and while the store is out of reach, a frontend gets no more ranges. It may then lack one of a client's
 //! leases, or have it only in a later pool, while its partner has a reserve.
 
-use super::claim::LinkAndServer;
+use super::claim::{COPY_WITHIN, LinkAndServer, message_key};
 use super::classes::Sender;
 use super::context::Context;
 use super::desk::Desk;
 use super::plan::Plan;
 use super::turn::is_mine;
-use crate::codec::{ClientMessage, MessageKind};
+use crate::codec::{ClientMessage, Discard, MessageKind};
 use crate::engine::ReplySink;
 use crate::engine::leases::{Leases, NoLease, Service};
 use hashbrown::HashMap;
@@ -79,6 +79,14 @@ impl<S: ReplySink> Desk<'_, S> {
             && self.exchange.left_clients.waited(self.now, client, message) < patience
     }
 
+    /// Whether an earlier copy of this message was deferred to the partner. Some clients always send an Elapsed Time of 0.
+    #[cold]
+    pub(super) fn was_deferred_before(&mut self, cx: &Context<'_, '_>) -> bool {
+        let key = message_key(cx.client_hash, cx.message);
+        // A table that is full knows nothing of the message.
+        (COPY_WITHIN..Duration::MAX).contains(&self.exchange.deferred.waited(self.now, key, cx.message))
+    }
+
     /// Whether a partial offer is still held back for another server. Some clients always send an Elapsed Time of 0.
     pub(super) fn may_still_wait(
         &mut self,
@@ -103,4 +111,27 @@ pub(super) fn may_change_server(cx: &Context<'_, '_>, leases: &Leases, plan: &Pl
         && !leases
             .leases_of_client(cx.link.id, cx.duid, cx.client_hash)
             .any(|(_, lease)| cx.answers_for(&lease))
+}
+
+/// What [`defer_to_partner`] did with a message, or is to do.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Deferral {
+    #[default]
+    Possible,
+    Deferred,
+    /// An earlier copy was deferred.
+    Over,
+}
+
+/// For an answer that rests on not knowing a lease or a prefix of the link.
+///
+/// Errors: this frontend is cut off, and it is the client's first copy. The partner may know more, and its Reply must not
+/// lose a race against this one. The next copy is answered.
+pub(super) fn defer_to_partner(cx: &Context<'_, '_>, leases: &Leases) -> Result<(), Discard> {
+    let may_know_less = cx.relationship.secondary.is_some() && !leases.has_read_what_it_missed();
+    if may_know_less && cx.message.elapsed_ms() == 0 && cx.deferral.get() != Deferral::Over {
+        cx.deferral.set(Deferral::Deferred);
+        return Err(Discard::UnrecordedLease);
+    }
+    Ok(())
 }

@@ -161,11 +161,37 @@ fn a_frontend_that_comes_back_reads_what_it_missed_before_it_withdraws_a_lease()
 }
 
 #[test]
-fn cut_off_a_frontend_leaves_a_first_renew_that_it_could_answer_only_in_part_to_its_partner() {
+fn cut_off_a_frontend_leaves_a_first_copy_to_its_partner_if_that_may_know_more() {
+    let added = "2001:db8:77::1";
+    let messages: [&dyn Fn() -> Msg; 4] = [
+        &|| Msg::renew().na(1, &[OWN]).na(2, &[PARTNERS]),
+        &|| Msg::bare(msg::REBIND).client(DUID).na(1, &[OWN]).na(2, &[PARTNERS]),
+        &|| Msg::bare(msg::CONFIRM).client(DUID).na(1, &[added]),
+        &|| Msg::request().xid([7, 7, 7]).na(1, &[added]),
+    ];
+    // Some clients always say that no time has passed.
+    for ((number, message), elapsed) in messages.into_iter().enumerate().flat_map(|m| [(m, 1000), (m, 0)]) {
+        let mut lab = Lab::new();
+        lab.send(request()).expect("a Reply");
+        lab.engine.disconnected(lab.now);
+        assert!(lab.send(message()).is_none() && lab.wait(1000).is_empty(), "message {number}");
+        assert!(
+            lab.send(if elapsed > 0 { message().elapsed_ms(elapsed) } else { message() }).is_some(),
+            "message {number}, sent again"
+        );
+        assert!(lab.wait(2000).is_empty(), "message {number} is answered once");
+    }
+}
+
+#[test]
+fn cut_off_a_frontend_defers_first_copies_however_many_there_are() {
     let mut lab = Lab::new();
-    lab.send(request()).expect("a Reply");
     lab.engine.disconnected(lab.now);
-    let renew = || Msg::renew().na(1, &[OWN]).na(2, &[PARTNERS]);
-    assert!(lab.send(renew()).is_none() && lab.wait(10_000).is_empty());
-    assert_eq!(lab.send(renew().elapsed_ms(10_000)).expect("a Reply").ias.len(), 1);
+    for client in 0..17_000_u16 {
+        let duid = [DUID, &client.to_be_bytes()].concat();
+        assert!(
+            lab.send(Msg::bare(msg::CONFIRM).client(&duid).na(1, &["2001:db8:77::1"])).is_none(),
+            "{client}"
+        );
+    }
 }

@@ -111,7 +111,12 @@ fn r7_a_renewal_that_needs_the_store_is_looked_at_again_when_it_answers() {
         hosts_follow: false,
     }));
     let asks = |m: &ToStore| matches!(m, ToStore::Inquire(_) | ToStore::Lookup { .. });
-    lab.drain();
+    // It asks once it has read what it missed, which ends with the answer to a new batch.
+    let Some(ToStore::Batch(batch)) = lab.to_store.first() else { panic!("{:?}", lab.to_store) };
+    let (sequence, stamp) = (batch.sequence, lab.cluster_now());
+    let outcome =
+        leasehold_proto::session::BatchOutcome { sequence, stamp, extended: true, refused: Vec::new() };
+    lab.event(StoreEvent::Batch(outcome));
     assert!(lab.to_store.iter().any(asks), "{:?}", lab.to_store);
     assert!(lab.engine.status(lab.now).parked_messages == 1);
 }
