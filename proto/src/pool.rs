@@ -294,7 +294,7 @@ impl Exclude {
 pub const LARGE_SLOTS: u64 = 1 << 24;
 
 impl Pool {
-    /// Whether it has addresses, and so many that none has to be used twice.
+    /// Whether it is a pool of at least [`LARGE_SLOTS`] addresses.
     #[must_use]
     pub fn is_large(&self) -> bool {
         self.kind == IaKind::Na && self.geometry.last_slot() >= LARGE_SLOTS - 1

@@ -5,9 +5,9 @@ use super::message::Answered;
 use super::{Lab, Msg};
 use crate::codec::Discard;
 use crate::codec::wire::{msg, status};
-use leasehold_proto::session::{FromStore, RangeRecord, StoreEvent, ToStore, Welcome};
+use leasehold_proto::session::{FromStore, RangeRecord, StoreEvent, ToStore};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Epoch, LogIndex, PoolId, RangeId, UpdateSeq};
+use leasehold_proto::words::{Epoch, PoolId, RangeId};
 
 const LATER: PoolId = PoolId(3);
 
@@ -95,24 +95,11 @@ fn r7_a_renewal_that_needs_the_store_is_looked_at_again_when_it_answers() {
     let elsewhere = "2001:db8:1::1f00";
     assert!(lab.send(Msg::renew().na(1, &[elsewhere])).is_none());
     lab.wait(500);
-    lab.engine.connected(lab.now);
-    lab.drain();
     lab.to_store.clear();
-    lab.apply(FromStore::Welcome(Welcome {
-        epoch: Epoch(super::lab::EPOCH),
-        index: LogIndex(lab.index),
-        resumed: true,
-        applied_sequence: UpdateSeq(1),
-        network: None,
-        supersedes: Epoch::NONE,
-        draining: false,
-        reconfigure_secret: None,
-        reconfigure_orders: 0,
-        hosts_follow: false,
-    }));
+    lab.resume();
     let asks = |m: &ToStore| matches!(m, ToStore::Inquire(_) | ToStore::Lookup { .. });
     // It asks once it has read what it missed, which ends with the answer to a new batch.
-    let Some(ToStore::Batch(batch)) = lab.to_store.first() else { panic!("{:?}", lab.to_store) };
+    let Some(ToStore::Batch(batch)) = lab.to_store.get(1) else { panic!("{:?}", lab.to_store) };
     let (sequence, stamp) = (batch.sequence, lab.cluster_now());
     let outcome =
         leasehold_proto::session::BatchOutcome { sequence, stamp, extended: true, refused: Vec::new() };
