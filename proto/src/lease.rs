@@ -93,7 +93,8 @@ pub struct LeaseExtra {
 }
 
 impl LeaseExtra {
-    /// The same for a lease that goes over to another logical server. The client has no key of that one.
+    /// A copy without the reconfigure key, for a lease that moves to another logical server. The client has no key of
+    /// the new server.
     #[must_use]
     pub fn without_key(&self) -> Self {
         Self { reconfigure: false, ..self.clone() }

@@ -1,9 +1,9 @@
 //! The contract between the parts of Leasehold.
 //!
 //! It has the generated gRPC types ([`v1`]), the project's terms as checked types ([`words`], [`time`], [`lease`],
-//! [`pool`], [`host`], [`registration`], [`network`], [`session`]), the rules that both sides obey ([`lifetimes`]: the arithmetic
-//! of R3 and R4), and how the parts authenticate each other ([`identity`], [`tls`]). `store` and `frontend` both stand
-//! on this crate and never import each other.
+//! [`pool`], [`host`], [`registration`], [`network`], [`session`]), the rules that both sides obey ([`lifetimes`]: the
+//! arithmetic of R3 and R4), and how the parts authenticate each other ([`identity`], [`tls`]). `store` and `frontend`
+//! both stand on this crate and never import each other.
 
 pub mod convert;
 pub mod host;

@@ -218,7 +218,7 @@ pub struct Pool {
     pub in_order: bool,
     /// How long a freed lease is kept for the client that had it, as long as other slots are free.
     pub affinity: Duration,
-    /// Of how many free leases the store keeps the record, if that is configured.
+    /// The most free leases whose records the store keeps, if that is configured.
     pub free_leases_kept: Option<u32>,
     /// The part that is excluded from each delegated prefix (PD-08).
     pub exclude: Option<Exclude>,

@@ -5,7 +5,7 @@
 //! is one. It is two if either of them prevents the same error. Each place in the code that calls [`is_off`] is one
 //! condition.
 
-/// One mechanism of the rules R1 to R9 (docs/design.md), by what it does while it is on.
+/// One mechanism of the rules R1 to R10 (docs/design.md, docs/design-hosts.md), by what it does while it is on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Mechanism {
     /// Order: an acknowledgement never overtakes an update made before it.
@@ -38,7 +38,7 @@ pub enum Mechanism {
     Guard,
     /// R4: a session past its deadline is never extended again.
     NoExtensionPastDeadline,
-    /// R4: a session that has not read of a shorter MCLT or autonomy may go by the longer one.
+    /// R4: a session that has not read of a shorter MCLT or autonomy may still use the longer one.
     LongerSpans,
     /// R4: a cluster that was founded anew waits until all old promises are over.
     WaitAfterRestore,

@@ -76,7 +76,7 @@ pub struct Hello {
     pub resume_index: LogIndex,
     /// Whether a load was completed in this session.
     pub loaded: bool,
-    /// Whether it keeps R10. A frontend of the first release does not.
+    /// Whether the frontend obeys R10 (reservations). A frontend of the first release does not.
     pub knows_hosts: bool,
     /// A proof of the machine on which the frontend runs, if it has one (R6).
     pub host: Option<HostProof>,
@@ -117,14 +117,15 @@ pub struct SessionBatch {
     /// What clients told about their own addresses (RFC 9686), at most once for each address. The store takes these
     /// after the updates.
     pub registrations: Vec<RegistrationUpdate>,
-    /// Updates of fixed leases (R10). `Adopt` is the claim of a client on a port. The `base_version` of a promise or claim
-    /// is the reservation's `since`; that of a Release or Decline is how far the session had read.
+    /// Updates of fixed leases (R10). `Adopt` is the claim of a client on a port. The `base_version` of a promise or
+    /// claim is the reservation's `since`; that of a Release or Decline is how far the session had read.
     pub fixed: Vec<LeaseUpdate>,
     /// What the frontend knew of a cluster that is lost.
     pub handover: Option<Box<Handover>>,
 }
 
-/// A part of what a frontend knew in its last session with a cluster that is lost (docs/design-changes.md#after-a-restore).
+/// A part of what a frontend knew in its last session with a cluster that is lost
+/// (docs/design-changes.md#after-a-restore).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Handover {
     /// That session.
@@ -153,7 +154,7 @@ pub struct RangeRequest {
 }
 
 impl RangeRequest {
-    /// Ranges that clients need, whichever they are.
+    /// A request for any ranges of a pool, which clients need now.
     #[must_use]
     pub fn new(pool: PoolId, ranges: u32) -> Self {
         Self { pool, ranges, slice: None, is_spare: false }
@@ -308,7 +309,7 @@ pub struct LoadChunk {
     pub registrations: Vec<Arc<Registration>>,
     /// Hosts and reservations, of all links.
     pub hosts: Vec<HostEvent>,
-    /// Set on the last piece that has these.
+    /// Set on the last piece that has hosts or reservations.
     pub hosts_done: bool,
     /// Set on the last piece. The load is complete once the stream has brought everything up to this index.
     pub done: Option<LogIndex>,

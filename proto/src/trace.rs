@@ -1,8 +1,8 @@
 //! Traces: which client's messages are followed by `admin trace`.
 //!
-//! Owns how a client is identified, the limits of a trace, and that the reports of frontends are only passed on. Does
-//! not know what an event says. A frontend's engine writes it and people read it. Nothing depends on it, so it stays in
-//! its Protobuf form. Invariant: it has no field for a secret (SEC-07).
+//! Owns how a client is identified, and the limits of a trace. Does not know what an event says: a frontend's engine
+//! writes it, the store only passes it on, and people read it. Nothing depends on an event, so it stays in its Protobuf
+//! form. Invariant: an event has no field for a secret (SEC-07).
 
 use crate::words::Duid;
 use std::fmt;

@@ -77,8 +77,8 @@ pub fn prefix(raw: &v1::Prefix) -> Result<Prefix, ConvertError> {
     Ok(Prefix::new(address(&raw.address, "address")?, raw.length_bits)?)
 }
 
-/// Both conversions of an enumeration whose values have the same names in Protobuf. There it has one value more, for
-/// messages that do not say it.
+/// Both conversions of an enumeration whose values have the same names in Protobuf. The Protobuf enumeration has one
+/// more value, for messages that leave the field unset.
 macro_rules! convert_enum {
     ($name:ident: $($value:ident),+) => {
         impl From<$name> for v1::$name {

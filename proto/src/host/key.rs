@@ -1,9 +1,10 @@
-//! By what a host is known: some fields of a message, written as one string of octets, so that one look-up finds it.
+//! The key that identifies a host: some fields of a message, written as one string of octets, so that one look-up finds
+//! the host.
 
 use std::borrow::Borrow;
 use std::sync::Arc;
 
-/// A field of a key. Of two hosts that fit a message, the one with the later field counts.
+/// A field of a key. If two hosts fit a message, the host whose key has the later field in this list wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyField {
     /// The name of the link.
@@ -28,10 +29,11 @@ impl KeyField {
     }
 }
 
-/// A value for each [`KeyField`], in their order. An empty one is not there.
+/// A value for each [`KeyField`], in their order. An empty value means that the field is absent.
 pub type KeyFields<'a> = [&'a [u8]; 6];
 
-/// The shape, then length and value of each field that is there. Rows hold keys, so this form stays.
+/// The shape, then length and value of each field that is present. Keys are stored on disk, so this form must not
+/// change.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HostKey(Arc<[u8]>);
 
@@ -45,7 +47,7 @@ impl HostKey {
         Self(octets.into())
     }
 
-    /// The shape of a key with all these fields, except those that are too long for one.
+    /// The shape of a key with these fields. Fields that are empty or too long are left out.
     #[must_use]
     pub fn shape_of(fields: &KeyFields<'_>) -> u8 {
         let is_there = |value: &[u8]| (1..=Self::FIELD_LEN_MAX).contains(&value.len());
@@ -79,7 +81,8 @@ impl HostKey {
         self.0.first().copied().unwrap_or_default()
     }
 
-    /// Whether it names a place, and not a machine. Several clients may then fit it.
+    /// Whether the key names a port and not a machine: it has no DUID and no link-layer address. Several clients may
+    /// fit it.
     #[must_use]
     pub fn is_port(&self) -> bool {
         !KeyField::Duid.is_in(self.shape()) && !KeyField::LinkLayer.is_in(self.shape())

@@ -22,11 +22,11 @@ use std::sync::Arc;
 pub struct Host {
     /// The name by which operators know it.
     pub name: Arc<str>,
-    /// By what frontends know it.
+    /// The key by which frontends recognise it.
     pub key: HostKey,
     /// Its addresses and delegated prefixes.
     pub fixed: Box<[Prefix]>,
-    /// `None` if it has none of these. There may be millions of hosts.
+    /// `None` if it has no settings. This saves memory: there may be millions of hosts.
     settings: Option<Box<HostSettings>>,
 }
 

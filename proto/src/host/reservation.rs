@@ -1,4 +1,4 @@
-//! A reservation as frontends are told of it, and the other news about hosts.
+//! A reservation as frontends are told of it, and the other events about hosts.
 
 use super::{Host, HostKey};
 use crate::convert::{self, ConvertError, need};
@@ -18,12 +18,13 @@ pub struct Reservation {
     pub host: Option<HostKey>,
     /// Who may be given it now.
     pub access: Access,
-    /// The log index at which frontends were last told to stop giving it to somebody. Promises name it.
+    /// The log index at which frontends were last told to stop giving it to some client. Promises carry this index as
+    /// their `base_version`.
     pub since: LogIndex,
     /// How far promises may reach.
     pub bounds: FixedBounds,
-    /// What was promised last. Its pool is 0, and `born` is the latest `since` under which it was promised. Frontends are
-    /// not told of plain renewals.
+    /// The fixed lease that was promised last. Its pool is 0, and `born` is the latest `since` under which it was
+    /// promised. Frontends are not told of plain renewals.
     pub lease: Option<Arc<Lease>>,
 }
 
@@ -40,7 +41,7 @@ pub enum Access {
     Paused(Duid),
 }
 
-/// R10: no promise is longer than `valid`, or ends later than `autonomy` and `valid` after its session was extended.
+/// R10: no promise is longer than `valid`, or ends later than `autonomy` + `valid` after its session was last extended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FixedBounds {
     /// `Duration::MAX` means no limit.
@@ -59,7 +60,7 @@ impl FixedBounds {
         Self { autonomy: self.autonomy.max(other.autonomy), valid: self.valid.max(other.valid) }
     }
 
-    /// The longest valid lifetime that a session may promise this long after it was extended.
+    /// The longest valid lifetime that a session may promise when `elapsed` has passed since its last extension.
     #[must_use]
     pub fn valid_after(self, elapsed: Duration) -> Lifetime {
         match elapsed.checked_sub(self.autonomy) {
@@ -76,7 +77,7 @@ impl FixedBounds {
         (u64::try_from(self.autonomy.as_millis()).unwrap_or(u64::MAX), self.valid.to_wire())
     }
 
-    /// The way back.
+    /// The inverse of [`Self::to_wire`].
     #[must_use]
     pub fn from_wire(autonomy_ms: u64, valid_secs: u32) -> Self {
         let autonomy =
@@ -94,7 +95,7 @@ pub enum HostEvent {
     HostRemoved(HostKey),
     /// A reservation is new or has changed.
     Reservation(Arc<Reservation>),
-    /// Pools may lease this again.
+    /// The reservation has ended: pools may lease this address or prefix again.
     ReservationEnded(Prefix),
 }
 

@@ -31,7 +31,7 @@ const KEPT_RANGES: Range<u64> = 15..1 << 16;
 /// The options that relays may supply: only the ERP local domain name (RFC 6422 §6, SV-176).
 const RELAY_SUPPLIED: [u32; 1] = [65];
 
-/// Writes into a new configuration whatever it leaves out. How pools are cut stays as it is in force; all else gets its
+/// Fills in what a new configuration leaves out. Shards and range sizes stay as they are in force; all else gets its
 /// default.
 pub fn complete(wire: &mut v1::Network, in_force: Option<&v1::Network>) {
     super::auto::keep_shards(wire, in_force);
@@ -76,7 +76,7 @@ pub(super) fn keep_range_sizes(wire: &mut v1::Network, in_force: Option<&v1::Net
                 && old.first <= pool.last
                 && pool.first <= old.last
         };
-        // A pool that was renamed, or that takes in another one, has the size of the one whose addresses it has.
+        // A pool that was renamed, or that absorbs another one, gets the range size of the old pool with its addresses.
         let namesake = in_force.iter().filter(is_like).find(|old| old.name == pool.name);
         let Some(old) = namesake.or_else(|| in_force.iter().find(is_like)) else { continue };
         let is_in_order = pool.allocator == i32::from(v1::Allocator::InOrder);
@@ -144,8 +144,8 @@ fn inherit_lifetimes(pool: &mut v1::Pool, from: [Option<v1::Lifetimes>; 2]) {
     pool.lifetimes = (bounds != v1::Lifetimes::default()).then_some(bounds);
 }
 
-/// A pool that says nothing itself, for the times of fixed leases on a link without pools. The store goes by them when it
-/// applies an entry, so other defaults for lifetimes or autonomy need a new format.
+/// A pool with only inherited and default values, for the times of fixed leases on a link without pools. The store uses
+/// these times when it applies an entry, so changing the defaults for lifetimes or autonomy needs a new format.
 pub(super) fn silent_pool(kind: IaKind, above: [Option<v1::Lifetimes>; 2]) -> v1::Pool {
     let mut pool = v1::Pool { kind: v1::IaKind::from(kind).into(), ..Default::default() };
     inherit_lifetimes(&mut pool, above);

@@ -18,12 +18,12 @@ pub struct FixedTerms {
     pub valid: Lifetime,
     /// When the client renews.
     pub timers: Timers,
-    /// What the store has to allow for these, whatever the client's classes are.
+    /// The bounds that the store must allow for this lease, whatever the client's classes are.
     pub bounds: FixedBounds,
 }
 
 impl Network {
-    /// Checks hosts that are to stand beside this network, each by itself, and fills in their links.
+    /// Checks hosts of the store against this network, each by itself, and fills in their links.
     #[must_use]
     pub fn check_hosts(&self, hosts: &[v1::Host]) -> Vec<Result<Host, Vec<NetworkError>>> {
         check::hosts::check_each(self, hosts)
@@ -41,14 +41,14 @@ impl Network {
         self.hosts.get(*self.positions.host_names.get(name)?)
     }
 
-    /// The same by its key.
+    /// The host of the network file that has this key.
     #[must_use]
     pub fn host_with(&self, key: &HostKey) -> Option<&Arc<Host>> {
         self.hosts.get(*self.positions.host_keys.get(key)?)
     }
 
-    /// Whether frontends of the first release would misread it. Their hosts have only a DUID and options, and each of their
-    /// classes has a test.
+    /// Whether frontends of the first release would misread this network. They know only hosts with a DUID and options,
+    /// and only classes with at least one test.
     #[must_use]
     pub fn needs_hosts(&self) -> bool {
         let plain = |host: &v1::Host| {
@@ -99,8 +99,8 @@ impl Network {
         self.pools_on(link).next().is_none() || self.pools_on(link).any(is_its)
     }
 
-    /// The times of one of a host's fixed leases. What the host does not say is as in the pool in which the lease lies, or
-    /// in the link's first pool of its kind, or in a pool of the link that says nothing itself.
+    /// The times of one of a host's fixed leases. Values that the host does not set come from the pool in which the
+    /// lease lies, else from the link's first pool of that kind, else from the link's inherited and default values.
     #[must_use]
     pub fn fixed_terms(
         &self,

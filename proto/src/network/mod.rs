@@ -111,8 +111,8 @@ pub struct Link {
 }
 
 impl Link {
-    /// Whether an address lies outside all on-link prefixes. Delegated prefixes are never wrong in this sense, and nothing
-    /// is on a link without configured prefixes.
+    /// Whether an address lies outside all on-link prefixes. Delegated prefixes are never wrong in this sense, and
+    /// nothing is on a link without configured prefixes.
     #[must_use]
     #[inline]
     pub fn is_off_link(&self, prefix: Prefix) -> bool {

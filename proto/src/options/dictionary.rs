@@ -71,7 +71,7 @@ pub struct Dictionary {
     vendor: BTreeMap<u32, Type>,
 }
 
-/// What other servers call an option, where nobody would guess our name from it.
+/// Other servers' names for options, where nobody would guess our name from theirs.
 const ELSEWHERE: [(&str, &str); 14] = [
     ("name_servers", "dns_servers"),
     ("domain_name_servers", "dns_servers"),
@@ -89,7 +89,7 @@ const ELSEWHERE: [(&str, &str); 14] = [
     ("v6_captive_portal", "captive_portal"),
 ];
 
-/// Our name of an option that is written as another server has it.
+/// Our name for an option, given another server's name for it.
 fn name_elsewhere(name: &str) -> Option<&'static str> {
     let name = name.strip_prefix("dhcp6.").unwrap_or(name).to_lowercase().replace('-', "_");
     ELSEWHERE.iter().find(|(theirs, _)| *theirs == name).map(|(_, ours)| *ours)
@@ -378,7 +378,8 @@ impl Dictionary {
     }
 }
 
-/// Why a new definition is refused, although one that is in force may be like it. Returns the field and the reason.
+/// Why a new definition is refused, although the same definition stays valid if it is in force. Returns the field and
+/// the reason.
 #[must_use]
 pub fn refused_since(definition: &v1::OptionDefinition) -> Option<(&'static str, String)> {
     let reserved = u16::try_from(definition.code).ok().and_then(catalogue::reserved_since);

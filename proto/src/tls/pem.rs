@@ -1,8 +1,8 @@
 //! PEM files as people copy and save them.
 //!
 //! Owns: reading the text of such a file in whatever encoding an editor saved it, and the text of errors, with advice
-//! on what to do. Does not know: the contents of certificates. Invariant: an error quotes nothing of the file but what its
-//! first item is called, since it may be a key (SEC-07).
+//! on what to do. Does not know: the contents of certificates. Invariant: an error quotes nothing of the file but what
+//! its first item is called, since it may be a key (SEC-07).
 
 use rustls::pki_types::pem::Error;
 

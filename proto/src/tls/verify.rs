@@ -89,7 +89,7 @@ pub fn certificate_facts(der: &CertificateDer<'_>) -> Result<CertificateFacts, I
     })
 }
 
-/// For a verifier that leaves signatures to the library's one in this field.
+/// Implements a verifier's signature checks by calling the library's verifier in the given field.
 macro_rules! signatures_by {
     ($verifier:ident) => {
         fn verify_tls12_signature(

@@ -24,7 +24,7 @@ pub(super) enum Proposal {
 #[derive(Debug)]
 pub(super) struct Connection {
     pub(super) frontend: FrontendId,
-    /// Whether the frontend keeps R10.
+    /// Whether the frontend obeys R10 (reservations).
     pub(super) knows_hosts: bool,
     /// None until the session is opened.
     pub(super) stream: Option<Stream>,

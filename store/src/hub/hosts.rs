@@ -1,7 +1,7 @@
-//! Hosts and reservations on their way to sessions: their part of a load, and frontends that cannot read them.
+//! Sends hosts and reservations as part of a load, and refuses frontends that cannot read them.
 //!
-//! A frontend of the first release would lease reserved addresses to anybody. It is sent away before it could acknowledge
-//! a reservation, so the machine waits for it as for any silent session.
+//! A frontend of the first release would lease reserved addresses to anybody. The hub refuses it before it can
+//! acknowledge a reservation, so the machine waits for it as for any silent session.
 
 use super::connection::Load;
 use super::{ConnectionId, Hub};
@@ -25,7 +25,7 @@ pub(super) fn piece_of_hosts(machine: &Machine, from: u64, len: usize, chunk: &m
     hosts.next().map_or(Load::Reservations { after: None }, |(from, _)| Load::Hosts { from: *from })
 }
 
-/// The same for reservations.
+/// Puts the next reservations into a piece. Returns where the load goes on.
 pub(super) fn piece_of_reservations(
     machine: &Machine,
     after: Option<Prefix>,
@@ -49,7 +49,7 @@ pub(super) fn needs_hosts(events: &[Event]) -> bool {
 }
 
 impl Hub {
-    /// The connected frontends that the first host would send away.
+    /// The connected frontends that do not know hosts. The hub refuses them as soon as there is a host.
     pub fn frontends_without_hosts(&self) -> impl Iterator<Item = &FrontendId> {
         self.connections
             .values()

@@ -132,10 +132,11 @@ pub struct Hub {
     out: Vec<HubOutput>,
 }
 
-/// Without a majority nothing is committed. Then frontends leave after 5 s, look for another leader, and come back to
-/// this one if there is none.
+/// If nothing was applied for this long, a frontend that disconnects is taken to look for another leader. Frontends do
+/// that after 5 s without a commit, as happens without a majority, and come back here if there is no other leader.
 const COMMITS_NOTHING: Duration = Duration::from_secs(4);
-/// How long such a frontend counts as live without a connection. It tries nodes that do not answer first.
+/// How long a frontend that left for that reason counts as live without a connection. It first tries nodes that do not
+/// answer.
 const BACK_WITHIN: Duration = Duration::from_secs(4);
 
 impl Hub {

@@ -123,8 +123,8 @@ impl Hub {
             self.close(older);
         }
         self.by_epoch.insert(epoch, id);
-        // Most loads end within milliseconds. If the partner took over for these, it would answer what this frontend
-        // has answered already.
+        // Most loads end within milliseconds. If the partner took over for so short a load, it would answer messages
+        // that this frontend has answered already.
         let served_before = session.applied_sequence.0 > 0 && self.liveness.is_live(&session.frontend);
         let reloads_until = (resume.is_none() && served_before).then(|| now + RELOADS_WITHIN);
         if let Some(connection) = self.connections.get_mut(&id) {
@@ -156,7 +156,8 @@ impl Hub {
                     network,
                     supersedes,
                     draining,
-                    // The present values. They agree with what the stream still brings of them up to now.
+                    // These are the present values, not those as of `index`. The events that the stream still brings
+                    // lead to the same values.
                     reconfigure_secret: machine.reconfigure_secret().cloned(),
                     reconfigure_orders: machine.reconfigure_orders(),
                 };

@@ -17,8 +17,8 @@ use std::time::Duration;
 
 /// A session that reports no client may be accused only after it has been connected for this long.
 const REPORTS_COUNT_AFTER: Duration = Duration::from_secs(2);
-/// A frontend that stops serving has this long to get its last leases committed. Its partner answers the messages of the
-/// last two seconds once more, and would give these clients second leases.
+/// A frontend that stops serving has this long to get its last leases committed. Its partner answers the messages of
+/// the last two seconds once more, and would give these clients second leases.
 const TELLS_WITHIN: Duration = Duration::from_millis(100);
 
 impl Hub {
@@ -165,9 +165,9 @@ impl Hub {
         }
     }
 
-    /// Tells one session whatever it does not know yet about its partners and its own frontend. Its own frontend comes last:
-    /// if it heard first that it serves a new relay, and not yet that its partner does, it would answer what it has left to
-    /// the partner.
+    /// Tells one session whatever it does not know yet about its partners and its own frontend. Its own frontend comes
+    /// last. Otherwise the session could learn that it serves a new relay before it learns that its partner does too,
+    /// and would answer messages that it has left to the partner.
     pub(super) fn tell_partners(&mut self, id: ConnectionId) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let Some(stream) = connection.stream.as_mut() else { return };

@@ -7,7 +7,7 @@ use leasehold_proto::session::{FromStore, LoadChunk, StreamEntry};
 use leasehold_proto::words::{Epoch, FrontendId, LogIndex};
 use std::ops::Bound;
 
-/// A piece of a load may have this many times as many ranges as leases, because they are small.
+/// A piece of a load may have this many ranges for each lease that it could have, because ranges are small.
 const RANGES_FOR_A_LEASE: usize = 8;
 /// While it makes one piece, a load skips at most this many pieces' worth of leases that belong to other relationships.
 const LOOK_PAST: usize = 16;
@@ -108,7 +108,8 @@ impl Hub {
         if chunk != LoadChunk::default() {
             self.out.push(HubOutput::Send(id, FromStore::Load(chunk)));
         }
-        // Up to the leases, each part begins as soon as the one before ends: most sessions get their whole load at once.
+        // Up to the leases, each part begins as soon as the one before ends: most sessions get their whole load at
+        // once.
         if let (Load::Hosts { .. }, Some(next @ Load::Reservations { .. }))
         | (Load::Reservations { .. }, Some(next @ Load::Ranges { .. }))
         | (Load::Ranges { .. }, Some(next @ Load::Leases { .. })) = (load, next)

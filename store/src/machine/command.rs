@@ -9,11 +9,11 @@ use leasehold_proto::words::{Epoch, FrontendId, Prefix};
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
-/// The version of the form in which commands and rows are written, and of what the machine makes of them. An entry of
-/// an earlier version does what it did on every node at that time.
+/// The version of the form in which commands and rows are written, and of how the machine applies them. Every node
+/// applies an entry by the rules of the entry's own version.
 ///
-/// Version 3 brought: T1 and T2 of pools, links that other servers serve too, bounds on the leases of a link, and
-/// requests for one certain range.
+/// Version 3 adds T1 and T2 of pools, links that other servers serve too, bounds on the leases of a link, requests for
+/// a specific range, and what the `FORMAT_*` constants below describe.
 pub const FORMAT_VERSION: u32 = 3;
 /// The format of the first release. This program reads all formats from here on.
 pub const FORMAT_FIRST: u32 = 2;
@@ -32,8 +32,8 @@ pub(super) const FORMAT_SHORT_DUIDS: u32 = 3;
 /// client's own delegated prefix.
 pub(super) const FORMAT_AS_REGISTERED: u32 = 3;
 
-/// Since this format, a session may ask for one certain range, or for its reserve alone. Its partner is asked to give
-/// back as many ranges as it needs.
+/// Since this format, a session may ask for a specific range, or for ranges only as a reserve. Its partner is asked to
+/// give back as many ranges as the session needs.
 pub(super) const FORMAT_RANGES_CHOSEN: u32 = 3;
 
 /// Since this format, leases go over to the pool that has their addresses after a change, and a pool that is only
@@ -43,11 +43,11 @@ pub(super) const FORMAT_LEASES_FOLLOW: u32 = 3;
 /// Since this format, the versions of the network that operators apply are kept.
 pub(super) const FORMAT_VERSIONS_KEPT: u32 = 3;
 
-/// Since this format, allowances that were once larger stop counting, and a session that is proven gone holds no lease
-/// back for what was acknowledged later.
+/// Since this format, the store switches to smaller allowances after a wait. And a session that is proven gone does not
+/// hold a lease back for an `acked_until` that was acknowledged later.
 pub(super) const FORMAT_WAITS_END: u32 = 3;
 
-/// Since this format, a promise that is told after the end of a quarantine puts the address back into it.
+/// Since this format, an address goes back into quarantine if a promise of it is told after its quarantine has ended.
 pub(super) const FORMAT_QUARANTINE_RESUMES: u32 = 3;
 
 /// Since this format, frontends hand over what they know to a cluster that was founded anew.
@@ -128,17 +128,17 @@ pub enum Command {
     PutHosts {
         /// Each is taken or refused by itself.
         hosts: Vec<v1::Host>,
-        /// Whether one may take the place of its namesake.
+        /// Whether a host may replace one of the same name.
         replace: bool,
     },
     /// An operator removes the store's hosts of these names.
     RemoveHosts(Vec<String>),
-    /// The next step of relationships that are left to the store, if there is one.
+    /// Takes the next step of the `[auto]` relationships towards balance, if there is one.
     Respread,
     /// A new random secret, from which clients' reconfigure keys are derived. It is kept only if the cluster has none
     /// yet.
     KeepSecret(ReconfigureSecret),
-    /// An operator wants clients to be asked for a message.
+    /// An operator wants a Reconfigure sent to clients.
     Reconfigure {
         /// The clients to ask.
         whom: ReconfigureWhom,
@@ -176,8 +176,8 @@ pub struct Found {
 pub struct Restored {
     /// An operator's override: ranges are granted at once, although promises of the old cluster may still be in force.
     pub without_waiting: bool,
-    /// Set if the network was not changed after the export, as an operator says. Then very large pools grant at once,
-    /// from where the old cluster cannot have come (`ranges/ahead`). A random number decides from where.
+    /// Set if an operator says that the network was not changed after the export. Then very large pools grant at once,
+    /// from slices that the old cluster cannot have reached (`ranges/ahead`). This random number chooses the slices.
     pub ahead_seed: Option<NonZeroU64>,
 }
 

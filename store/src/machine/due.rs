@@ -110,9 +110,9 @@ impl Machine {
         }
     }
 
-    /// Looks at a few reminders if there are far more than records. If the true moment of a lease is later, its
-    /// reminder is moved there, where it meets others of the same lease. If there is none any more, the reminder is
-    /// dropped.
+    /// Checks a few reminders if there are far more reminders than records. If a lease's true moment is later, its
+    /// reminder moves there and merges with other reminders of the lease. If the lease has no moment any more, the
+    /// reminder is dropped.
     pub(super) fn tidy_reminders(&mut self) {
         let records = self.leases.len() + self.registrations.len() + self.sessions.len();
         for _ in 0..TIDIED_AT_ONCE {

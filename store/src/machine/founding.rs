@@ -78,7 +78,7 @@ impl Machine {
                 self.read_row(kind, value)?;
                 self.time = self.time.max(time);
                 self.format = format;
-                // The founding brings the cluster's name, and this is another log.
+                // The founding sets the cluster's name, and the new cluster has a new log.
                 self.cluster = None;
                 self.applied = applied;
                 self.restoring = true;
@@ -123,7 +123,7 @@ impl Machine {
     fn end_restoring(&mut self, how: Restored) {
         self.restoring = false;
         self.allowances.detach();
-        // The cluster that is lost may itself have waited for the promises of one before it.
+        // The lost cluster may itself have been restored, and still have been waiting for its predecessor's promises.
         let waited =
             if self.format >= FORMAT_LEASES_FOLLOW { self.old_promises_until } else { ClusterTime::ZERO };
         self.old_promises_until =
@@ -132,7 +132,8 @@ impl Machine {
         self.await_old_frontends(how.ahead_seed.is_some() && waited <= self.time);
         self.keep_unknown_version();
         self.index_anew();
-        // The old cluster may have gone on, with pools and ends of which these rows do not know (R7).
+        // The old cluster may have run on after the export, and added or extended pools that these rows do not show
+        // (R7).
         self.granted_before.add(0, u128::MAX);
     }
 

@@ -1,9 +1,10 @@
 //! What the frontends of a lost cluster hand over to the one that was founded from its export
 //! (docs/design-changes.md#frontends-hand-over-what-they-know).
 //!
-//! A session that still runs knows all that it has promised. One that is gone has given new leases only from its own
-//! ranges (R1). So once every frontend has handed over, each address that may be in use has a record or lies in such a
-//! range, and all others can be granted. Does not shorten the wait of old leases and of those ranges.
+//! A session that still runs knows all that it has promised. A session that is gone gave new leases only from its own
+//! ranges (R1). So once every frontend has handed over, each address that may be in use has a record or lies in a range
+//! of a gone session, and the store can grant all other addresses. Old leases and the ranges of gone sessions still
+//! wait the full time.
 
 use super::Machine;
 use super::address_spans::AddressSpans;
@@ -26,17 +27,17 @@ pub(super) struct OldFrontends {
     by_name: BTreeMap<FrontendId, OldFrontend>,
     /// The version of the network in the export.
     network_version: u64,
-    /// An operator said that the network is the same, and nothing that was handed over speaks against it.
+    /// An operator said that the network is unchanged since the export, and no handover contradicts that.
     may_end_wait: bool,
-    /// Addresses of which sessions that are gone may have given leases.
+    /// Addresses that gone sessions may have leased.
     closed: AddressSpans,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct OldFrontend {
-    /// What a session before this one knows is out of date.
+    /// The frontend's newest known session. A handover from an earlier session is out of date.
     newest: Epoch,
-    /// The newest session that has handed over all.
+    /// The newest session whose handover is complete.
     handed_over: Epoch,
 }
 
@@ -92,7 +93,7 @@ impl OldFrontends {
 }
 
 impl Machine {
-    /// Reads a session of the export. One that was at work then is awaited.
+    /// Reads a session of the export. If the session was still running, the store awaits its frontend's handover.
     pub(super) fn note_old_session(&mut self, epoch: Epoch, row: &[u8]) -> Result<(), String> {
         if self.format >= FORMAT_HANDOVER {
             let session = Session::from_row(&Message::decode(row).map_err(|error| error.to_string())?)?;
@@ -104,7 +105,7 @@ impl Machine {
         Ok(())
     }
 
-    /// Reads a range of the export, while it still has its owner.
+    /// Reads a range of the export before the range loses its owner. Closes its addresses unless the owner is awaited.
     pub(super) fn note_old_range(&mut self, range: RangeId) {
         let is_awaited = |owner| self.old_frontends.by_name.values().any(|old| old.newest == owner);
         let is_closed = match self.ranges.get(&range).map(|state| state.used) {
@@ -128,7 +129,8 @@ impl Machine {
         true
     }
 
-    /// The export is read. Every frontend of its network is awaited: one that had no session then may have opened one since.
+    /// Runs after the export is read. Awaits a handover from every frontend of the network: a frontend without a
+    /// session in the export may have opened one since.
     pub(super) fn await_old_frontends(&mut self, may_end_wait: bool) {
         let (Some(network), Some(cluster)) = (&self.network, &self.cluster) else { return };
         if self.format < FORMAT_HANDOVER {
@@ -145,7 +147,7 @@ impl Machine {
         self.touch(RowKey::Handover);
     }
 
-    /// Takes a part of what the frontend of a session knew of the old cluster.
+    /// Takes one part of a frontend's handover. `epoch` is the frontend's session in the new cluster.
     pub(super) fn take_handover(&mut self, epoch: Epoch, part: &Handover, out: &mut Applied) {
         let Some(frontend) = self.sessions.get(&epoch).map(|session| session.frontend.clone()) else {
             return;
@@ -158,9 +160,10 @@ impl Machine {
         {
             return;
         }
-        // With a later network, pools may have other numbers and frontends may have joined.
+        // If the frontend had read a later network than the export has, pools may have other numbers and frontends may
+        // have joined.
         let is_known = old.is_some() && part.network_version <= self.old_frontends.network_version;
-        // With an earlier one, the session may have been one of a blank cluster that was founded by mistake.
+        // If it had read an earlier network, its session may belong to a blank cluster that was founded by mistake.
         let mut fits = is_known && part.network_version == self.old_frontends.network_version;
         if is_known {
             for lease in part.leases.iter().filter(|_| !is_off(Mechanism::HandedOverLeases)) {
@@ -179,7 +182,8 @@ impl Machine {
         }
     }
 
-    /// An open range shows a session that has to hand over as well. Returns false if range or owner are not known here.
+    /// Notes a range from a handover. If the range is open, its owner has to hand over as well. Returns false if the
+    /// range or its owner is unknown here.
     fn take_old_range(&mut self, record: &RangeRecord) -> bool {
         if record.closed {
             return self.close_old_range(record.range);
@@ -191,12 +195,12 @@ impl Machine {
         true
     }
 
-    /// Whether a session of the old cluster that is gone may have given some of these addresses.
+    /// Whether a gone session of the old cluster may have leased an address from `first` to `last`.
     pub(super) fn is_closed_by_old_cluster(&self, first: u128, last: u128) -> bool {
         self.old_promises_may_hold() && self.old_frontends.closed.touches(first, last)
     }
 
-    /// The frontends that have yet to hand over before the wait ends early. None if it cannot end early.
+    /// The frontends that have yet to hand over before the wait ends early. Empty if the wait cannot end early.
     pub fn awaited_frontends(&self) -> impl Iterator<Item = &FrontendId> {
         self.old_frontends.awaited().filter(|_| self.old_frontends.may_end_wait && self.grants_are_held())
     }

@@ -48,10 +48,10 @@ pub struct PoolView {
     pub leases: Vec<(LeaseState, u64)>,
 }
 
-/// Pools with more slots than this are not gone through for their shares.
+/// Shares are not computed for pools with more slots than this.
 const SHARES_UP_TO: u64 = 65_536;
 
-/// What a frontend could give of a pool while the store is out of reach.
+/// What a frontend could lease from a pool while the store is out of reach.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PoolShare {
     /// The frontend.
@@ -92,7 +92,7 @@ impl Machine {
         self.pools.values().map(|p| self.pool_view(p))
     }
 
-    /// Slots of the addresses that a pool offers and that somebody owns, also as those of a former pool.
+    /// How many of the slots that a pool offers lie in owned ranges, including ranges of former pools.
     fn owned_of(&self, state: &PoolState) -> u128 {
         let owned = std::iter::once(state).chain(self.former_pools(state)).filter_map(|of| {
             let (from, to) = slots_within(of, state)?;

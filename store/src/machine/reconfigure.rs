@@ -1,9 +1,9 @@
 //! Asking clients to send a message (RFC 9915 §18.3.11): the secret from which their keys are derived, and numbered
 //! orders.
 //!
-//! Owns that a cluster has one secret in its life, and the number and replay value of each order (SV-405). Does not
-//! know which clients are asked and when: each frontend asks those that it would answer. The secret is in the cluster's
-//! row and in what sessions are told, and nowhere else (SEC-07).
+//! Makes sure that a cluster has only one secret in its life. Owns the number and replay value of each order (SV-405).
+//! Does not know which clients are asked and when: each frontend asks those that it would answer. The secret is in the
+//! cluster's row and in what sessions are told, and nowhere else (SEC-07).
 
 use super::Machine;
 use super::outcome::{Applied, Audience, Outcome};

@@ -83,8 +83,8 @@ impl Machine {
         let mut valid_until = update.valid_until.min(bound);
         let mut since = self.time;
         if let Some(standing) = standing {
-            // Two frontends may report in another order than that in which they heard the client. One frontend does
-            // not.
+            // Reports of two frontends may arrive in another order than the client sent its messages. Reports of one
+            // frontend cannot.
             if standing.epoch != epoch || !as_told {
                 valid_until = valid_until.max(standing.valid_until);
             }

@@ -48,7 +48,7 @@ pub struct Machine {
     pub(super) registrations: Records<u128, Arc<Registration>>,
     /// Drained frontends. They give their ranges back and get no new ones until they are told to serve again.
     pub(super) draining: BTreeSet<FrontendId>,
-    /// Until this moment, promises may be in force of an old cluster from whose rows this one was founded.
+    /// Until this moment, promises of the old cluster from whose rows this one was founded may be in force.
     pub(super) old_promises_until: ClusterTime,
     /// What the frontends of that cluster have handed over.
     pub(super) old_frontends: OldFrontends,
@@ -59,7 +59,7 @@ pub struct Machine {
     pub(super) reconfigure: Reconfigure,
     /// Addresses that were granted by pools, or parts of pools, that no longer exist.
     pub(super) granted_before: AddressSpans,
-    /// By number, the latest ones.
+    /// The latest conflicts, by number.
     pub(super) conflicts: Records<u64, Conflict>,
     /// Rows to write, besides those that tables note.
     pub(super) changed: BTreeSet<RowKey>,

@@ -95,8 +95,8 @@ impl NodeChannels {
         self.inner.listed.iter().find(|listed| listed.name == node.name).unwrap_or(node).clone()
     }
 
-    /// A node says where it is reached. It has moved if it listens there, and not where this node's list has it: that list
-    /// is read only at the next start. A node behind NAT names an address that is of no use here.
+    /// Takes the address that a node reports for itself. The node has moved if it listens there and not at the address
+    /// in this node's list, which is read only at start. A node behind NAT reports an address that is of no use here.
     pub(crate) async fn is_at(&self, name: &str, address: &str) {
         let other = self.inner.listed.iter().find(|listed| listed.name == name && listed.address != address);
         let has_moved = match other {

@@ -32,7 +32,7 @@ pub(super) struct Fetch {
 }
 
 impl Fetches {
-    /// A node has begun to take a snapshot. One that does not answer must not hold up the next snapshot.
+    /// Notes that a node has begun to take a snapshot. A node that does not answer must not hold up the next snapshot.
     pub(super) fn begin(self: &Arc<Self>) -> Fetch {
         self.state().under_way += 1;
         Fetch { all: Arc::clone(self), began: Instant::now() }

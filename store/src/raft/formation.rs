@@ -75,10 +75,11 @@ async fn find_cluster<R: Replicated>(inner: &Inner<R>) {
     }
 }
 
-/// Watches whether another incarnation has taken this node's place. That is so if the node was replaced, and then got its
-/// former data folder back. By its own log it still votes, but no leader speaks to it any more.
+/// Watches whether another incarnation has taken this node's place. That is so if the node was replaced, and then got
+/// its former data folder back. By its own log it still votes, but no leader speaks to it any more.
 ///
-/// Returns if this node does not vote any more: the entry that let it vote was never committed, and it has to join anew.
+/// Returns if this node does not vote any more: the entry that let it vote was never committed, and it has to join
+/// anew.
 async fn keep_place<R: Replicated>(inner: &Inner<R>) {
     // The others may still have a former address of this node. They call it at the present one from now on.
     ask_all(inner).await;

@@ -54,7 +54,7 @@ impl std::fmt::Debug for SnapshotData {
 
 /// A checkpoint of the state database.
 pub(crate) struct Checkpoint {
-    /// The database with its rows. It stands before its folder, and so is closed before that is removed.
+    /// The database with its rows. It is declared before its folder, so it is closed before the folder is removed.
     pub(crate) db: StateDb,
     _folder: Folder,
     /// Which part of the log the checkpoint covers.
@@ -73,7 +73,7 @@ impl Checkpoint {
 
 /// A state database being filled.
 pub(crate) struct Filling {
-    /// It stands before its folder, as above.
+    /// Declared before its folder, so it is closed before the folder is removed.
     db: StateDb,
     folder: Folder,
 }

@@ -2,7 +2,7 @@
 //!
 //! Owns: giving up the leadership when this node's disk hangs, completing a change of members that an earlier leader
 //! left unfinished, and logging which nodes do not answer. Does not know: how a node joins (`join`). Inputs: Raft's
-//! metrics, the disk's disk_speed. Outputs: changes of the membership, a transfer of the leadership, log lines.
+//! metrics, the disk's speed. Outputs: changes of the membership, a transfer of the leadership, log lines.
 //! Invariants: there is one change of members at a time (also with `join`). The next leader may repeat each step.
 
 use std::collections::{BTreeMap, BTreeSet};

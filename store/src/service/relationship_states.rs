@@ -1,8 +1,8 @@
 //! Keeps the states of relationships up to date while this node leads, and logs their changes.
 //!
 //! Owns how each partner stands, which it derives from machine and hub, and the log lines. `hub::RelationshipStates`
-//! judges the states. It is called when liveness has changed, and once a second, since a state may also follow from time
-//! and from sessions. Its cost grows with the number of relationships.
+//! judges the states. It is called when liveness has changed, and once a second, since a state may also follow from
+//! time and from sessions. Its cost grows with the number of relationships.
 
 use super::clock;
 use super::replica::Replica;

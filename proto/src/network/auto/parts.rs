@@ -1,7 +1,7 @@
 //! How a pool is divided among the logical servers.
 //!
-//! Parts that are in force stay as they are, so that leases stay with their servers. What is new goes to those that
-//! have least. A pool is divided anew if there is nothing to keep, or if a server would have next to nothing.
+//! Parts that are in force stay as they are, so that leases stay with their servers. New addresses go to the servers
+//! that have least. A pool is divided anew if there is nothing to keep, or if a server would have next to nothing.
 
 use super::{RANGES_PLENTY, server_name};
 use crate::convert;
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 /// A pool in more parts than this for each server is divided anew.
 const PARTS_MAX: usize = 4;
-/// So is one of which a server would have less than this fraction of its share.
+/// A pool is also divided anew if a server would have less than its share divided by this number.
 const LEAST_SHARE: u128 = 4;
 
 /// Some consecutive slots, and the shard that has them.
@@ -86,7 +86,7 @@ struct OldPart {
 }
 
 impl<'n> InForce<'n> {
-    /// Nothing if there were more or fewer servers.
+    /// Empty if the number of servers has changed.
     pub(super) fn of(before: Option<&'n v1::Network>, servers: u32) -> Self {
         let relationships = before.map_or(&[][..], |network| &network.relationships);
         let names: BTreeMap<String, usize> = (0..servers).map(server_name).zip(0..).collect();
@@ -106,8 +106,8 @@ impl<'n> InForce<'n> {
         Self(parts)
     }
 
-    /// What the servers have of these addresses now, in the order of addresses. A part with another range size than
-    /// these is no part of this pool.
+    /// The parts in force within the addresses of `pool`, in the order of addresses. A part whose range size is not in
+    /// `range_bits` is left out.
     fn parts_of(&self, pool: &v1::Pool, range_bits: &[u32]) -> Vec<Part> {
         let Ok((first, last)) = convert::ends(pool) else { return Vec::new() };
         let unit = 128 - pool.length_bits;
@@ -127,7 +127,7 @@ impl<'n> InForce<'n> {
     }
 }
 
-/// Gives what no part has to the servers that have least.
+/// Gives the slots outside all parts to the servers that have least.
 fn fill(parts: &mut Vec<Part>, slots: u128, servers: usize, range_bits: u32) {
     let even = slots.div_ceil(servers as u128);
     let mut have = vec![0; servers];

@@ -74,7 +74,7 @@ fn check(c: &mut Checker, item: Item, network: &Network, raw: &v1::Host) -> Opti
     }
     let fixed: Result<Vec<Prefix>, _> = raw.fixed.iter().map(convert::prefix).collect();
     let mut fixed = fixed.map_err(|error| c.fail(item, "prefixes", error.to_string())).ok()?;
-    // Files have two lists, so only this order is the same after a host was written and read.
+    // The file lists addresses and prefixes separately. Only this order survives writing a host and reading it back.
     fixed.sort_by_key(|prefix| !prefix.is_address());
     let link = link_of(c, item, network, raw, &fixed);
     for (at, prefix) in fixed.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Hosts that operators add, change and remove, in the store and in the network file, and what clashes between them.
+//! Adding, changing and removing hosts, in the store and in the network file, and finding clashes between hosts.
 
 use crate::machine::Machine;
 use crate::machine::outcome::{Applied, Audience, NetworkRefusal, Outcome};
@@ -28,7 +28,8 @@ fn joined(errors: &[NetworkError]) -> String {
 }
 
 impl Machine {
-    /// Adds hosts to the store, each by itself. With `replace`, one takes the place of its namesake.
+    /// Adds hosts to the store. Each is taken or refused by itself. With `replace`, a host replaces one of the same
+    /// name.
     pub(in crate::machine) fn put_hosts(
         &mut self,
         hosts: &[v1::Host],
@@ -98,7 +99,7 @@ impl Machine {
         Outcome::Hosts(names.iter().map(one).map(result).collect())
     }
 
-    /// Ends what a host of the store had, and what the host in its place has not.
+    /// Removes a host of the store and ends its reservations, except those that `new` keeps under the same key.
     fn withdraw(&mut self, old: &Host, new: Option<&Host>, out: &mut Applied) {
         let new = new.filter(|new| new.key == old.key);
         if new.is_none() {
@@ -107,7 +108,7 @@ impl Machine {
         self.end_reservations(old, new, out);
     }
 
-    /// Another network is in force: its hosts get their reservations.
+    /// Runs when a new network is in force. Ends the reservations that its file has dropped, and makes the new ones.
     pub(in crate::machine) fn follow_hosts_of(
         &mut self,
         old: Option<&Network>,
@@ -126,7 +127,8 @@ impl Machine {
         }
     }
 
-    /// What a host has in common with another one that `counts`, in words.
+    /// A message if `host` has the key or an address of another host. Only hosts for which `counts` is true are
+    /// compared.
     fn clash(&self, host: &Host, counts: impl Fn(&Host) -> bool) -> Option<String> {
         let called = |other: &Host| {
             let place = if self.hosts.named(&other.name).is_some() { "store" } else { "network file" };
@@ -155,8 +157,8 @@ impl Machine {
         refuse(clashes)
     }
 
-    /// Refuses a network that takes away the link or a class of one of the store's hosts, or in which its addresses have no
-    /// place. This looks at every host, so it is asked only before a network is proposed.
+    /// Refuses a network that removes the link or a class of one of the store's hosts, or that does not allow the
+    /// host's addresses. This looks at every host, so it runs only before a network is proposed.
     pub(in crate::machine) fn check_store_hosts(&self, new: &Network) -> Result<(), NetworkRefusal> {
         let Some(old) = &self.network else { return Ok(()) };
         let has_class = |name: &String| new.classes.iter().any(|class| class.name == *name);

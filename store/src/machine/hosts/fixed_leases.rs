@@ -1,7 +1,7 @@
-//! What sessions tell of fixed leases: promises, their ends, and claims of clients on a port.
+//! Sessions' updates of fixed leases: promises, releases, declines, and claims of clients on a port.
 //!
-//! A host may have several DUIDs or IAIDs, and the record names the last. Its `acked_until` is the end of what the others
-//! were promised.
+//! A host may use several DUIDs or IAIDs, and the record names the latest binding. The record's `acked_until` is when
+//! the promises to the other bindings end.
 
 use super::record::ReservationRecord;
 use crate::machine::Machine;
@@ -14,7 +14,7 @@ use leasehold_proto::words::{Epoch, LogIndex, PoolId, Prefix};
 use std::sync::Arc;
 
 impl Machine {
-    /// Takes the updates of one batch. Those that come too late change nothing, and their session need not know.
+    /// Takes the updates of one batch. An update that comes too late changes nothing, and its session is not told.
     pub(in crate::machine) fn take_fixed(
         &mut self,
         epoch: Epoch,
@@ -43,7 +43,7 @@ impl Machine {
         update: &LeaseUpdate,
         mut record: ReservationRecord,
     ) -> Option<ReservationRecord> {
-        // Promises from before an earlier wait are over.
+        // A promise with a `base_version` before `oldest` is over: an earlier wait has outlasted it.
         let former = record.wait.as_ref().and_then(|wait| wait.former);
         let oldest = former.map_or(record.shared.since, |former| former.since);
         if !(oldest..=record.shared.since).contains(&update.base_version) {
@@ -92,7 +92,8 @@ impl Machine {
         Some(record)
     }
 
-    /// A Release or Decline counts unless another session's promise was committed after the client sent it (R2).
+    /// Takes a Release or Decline, unless another session's promise was committed that the sender had not read (R2). A
+    /// Release is also ignored while a promise to another binding of the host may be in force.
     fn given_up(
         &self,
         epoch: Epoch,
@@ -112,7 +113,7 @@ impl Machine {
         Some(record)
     }
 
-    /// A client on a port asks for it. It gets it once the lease of the client before is over.
+    /// Takes a client's claim of a port's reservation. Ignores the claim while another client's lease lasts.
     fn claimed(&self, update: &LeaseUpdate, mut record: ReservationRecord) -> Option<ReservationRecord> {
         if !record.is_port() || update.base_version != record.shared.since {
             return None;
@@ -132,8 +133,8 @@ impl Machine {
         Some(record)
     }
 
-    /// An operator says that nobody has a fixed lease of this address, whatever sessions that are gone may have promised.
-    /// Returns whether that changes anything.
+    /// An operator says that nobody has a fixed lease of this address, whatever sessions that are gone may have
+    /// promised. Returns whether that changes anything.
     pub(in crate::machine) fn end_fixed_by_order(&mut self, prefix: Prefix, out: &mut Applied) -> bool {
         let Some(mut record) = self.reservations.get(&prefix).cloned() else { return false };
         if let Some(former) = record.wait.as_mut().and_then(|wait| wait.former.as_mut()) {
@@ -168,12 +169,12 @@ impl Machine {
     }
 }
 
-/// The log index of the last promise by another session than this one.
+/// The log index of the last promise by a session other than `epoch`.
 fn changed_by_others(lease: &Lease, epoch: Epoch) -> LogIndex {
     if lease.epoch == epoch { lease.others_version } else { lease.version }
 }
 
-/// Whether only the times of the lease differ. Every frontend knows every reservation, so they are spared these.
+/// Whether only the lease's times differ. Frontends are not told of a plain renewal, since it would go to all of them.
 fn is_only_renewed(old: &Reservation, new: &Reservation) -> bool {
     let is_same = |(old, new): (&Lease, &Lease)| {
         (&old.binding, old.state, old.state_since, &old.extra)

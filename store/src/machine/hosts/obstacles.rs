@@ -13,15 +13,15 @@ use leasehold_proto::words::{FrontendId, LogIndex, Prefix, UpdateSeq};
 /// Why a reservation cannot begin or end yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Obstacle<'m> {
-    /// Sessions of the cluster before a restore may have promised it.
+    /// Sessions of the old cluster may have promised the address before a restore.
     Restore,
-    /// A client has it, or had it and the lease is not free yet.
+    /// A client has the address, or had it and the lease is not free yet.
     Lease(&'m Lease),
-    /// A session that could give it to somebody else has not acknowledged the change.
+    /// A session that could give the address to another client has not acknowledged the change.
     Session {
         /// Its frontend.
         frontend: &'m FrontendId,
-        /// It was superseded or has ended, so it will hardly acknowledge anything.
+        /// The session was superseded or has ended, so it is unlikely to acknowledge anything.
         is_gone: bool,
     },
     /// An overlapping reservation has to end first.
@@ -55,8 +55,8 @@ impl Machine {
         self.fixed_promises(record).chain(others).chain(ends.into_iter().flatten())
     }
 
-    /// Leases of pools whose clients were given others in their place. If a late copy of a Renew could extend such a lease
-    /// again, the one that the client uses would be released (R9).
+    /// Active pool leases in `prefix` whose clients were given another lease instead. If a late copy of a Renew could
+    /// extend the old lease again, the lease that the client uses would be released (R9).
     fn replaced_leases(&self, prefix: Prefix) -> impl Iterator<Item = Until<'_>> {
         self.leases_of_pools(prefix).filter(|(obstacle, _)| {
             let Obstacle::Lease(Lease { binding, state: LeaseState::Active, .. }) = obstacle else {
@@ -77,7 +77,8 @@ impl Machine {
             .map(|lease| (Obstacle::Lease(lease), self.free_at_latest(lease)))
     }
 
-    /// A session that is granted a range later has read of the reservation before.
+    /// The sessions that own a range at `prefix` and have not acknowledged `since`. Later owners need no wait: they
+    /// read of the reservation before they read of their grant.
     fn owners_of_ranges(&self, prefix: Prefix, since: LogIndex) -> impl Iterator<Item = Until<'_>> {
         let in_force =
             self.network.iter().flat_map(move |network| network.pools_at(prefix)).map(|pool| &pool.id);
@@ -90,7 +91,7 @@ impl Machine {
         })
     }
 
-    /// Overlapping reservations that end, and may have been given.
+    /// The other reservations that overlap with `prefix`. They are ending, and clients may still have leases of them.
     fn ending_at(&self, prefix: Prefix) -> impl Iterator<Item = Until<'_>> {
         self.reservations.overlapping(prefix).filter(move |other| other.shared.prefix != prefix).map(
             |other| {
@@ -100,7 +101,8 @@ impl Machine {
         )
     }
 
-    /// Promises to somebody who is not to have it any more: the one on record, and those that may be untold.
+    /// Promises to clients that are losing the reservation: the lease on record, and those that sessions may not have
+    /// told.
     fn fixed_promises<'m>(&'m self, record: &'m ReservationRecord) -> impl Iterator<Item = Until<'m>> {
         let restore = (record.wait.is_some() && self.old_promises_may_hold())
             .then_some((Obstacle::Restore, self.old_promises_until));
@@ -142,8 +144,8 @@ impl Machine {
         !(has_told_all || stopped_before || former.is_overridden && session.is_gone() || serves_elsewhere())
     }
 
-    /// When a session's promises within these bounds are over. It cannot hear of an extension after `stopped_at` without
-    /// hearing that it is to stop.
+    /// When a session's promises within `bounds` are over. An extension after `stopped_at` does not count: the session
+    /// reads that it must stop before it reads of that extension.
     fn fixed_over(&self, session: &Session, bounds: FixedBounds, stopped_at: ClusterTime) -> ClusterTime {
         let extended_at = session.extended_at.min(stopped_at);
         let deadline =
@@ -151,14 +153,14 @@ impl Machine {
         dead_at(extended_at, deadline, ClusterTime::ZERO, bounds.valid.span(), &self.timing())
     }
 
-    /// When all fixed leases are over that a session may have given.
+    /// When the last fixed lease that a session may have given is over.
     pub(in crate::machine) fn all_fixed_over(&self, session: &Session) -> ClusterTime {
         self.reservations
             .bounds_max()
             .map_or(ClusterTime::ZERO, |bounds| self.fixed_over(session, bounds, ClusterTime::NEVER))
     }
 
-    /// The same for every session that hears nothing from now on.
+    /// When all fixed leases are over if no session hears from the store from now on.
     pub(in crate::machine) fn all_fixed_over_from_now(&self) -> ClusterTime {
         self.reservations.bounds_max().map_or(ClusterTime::ZERO, |FixedBounds { autonomy, valid }| {
             dead_at(self.time, self.time + autonomy, ClusterTime::ZERO, valid.span(), &self.timing())

@@ -11,34 +11,34 @@ use std::sync::Arc;
 pub(in crate::machine) struct ReservationRecord {
     /// The part that frontends know.
     pub(super) shared: Arc<Reservation>,
-    /// The link of its host, or of the last one.
+    /// The link of its host, or of its last host if the reservation is ending.
     pub(super) link: LinkId,
-    /// Since which log index sessions may have given it to anybody.
+    /// The log index since which sessions may have given it to some client.
     pub(super) given_since: Option<LogIndex>,
-    /// Set until its host has it for good, or the reservation has ended.
+    /// Set while the reservation waits to begin, to go to another client, or to end.
     pub(super) wait: Option<Box<Wait>>,
 }
 
 /// Whose promises a reservation waits for.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Wait {
-    /// The log index at which pools lost it. `None` once they have nothing there.
+    /// The log index at which the address was taken from the pools. `None` once no pool can have a lease there.
     pub(super) taken_from_pools: Option<LogIndex>,
     pub(super) former: Option<Former>,
-    /// The client on the host's port that gets it next.
+    /// The client on the host's port that gets the reservation next.
     pub(super) claimed_by: Option<Duid>,
 }
 
-/// Sessions may have given it as a fixed lease to somebody who is not to have it any more.
+/// Fixed leases that sessions may have given to a client that is losing the reservation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Former {
-    /// The earliest `since` of the reservation under which they did.
+    /// The earliest `since` of the reservation under which sessions may have given them.
     pub(super) since: LogIndex,
-    /// When they were told to stop.
+    /// When the sessions were told to stop.
     pub(super) stopped_at: ClusterTime,
-    /// `None`: on several links.
+    /// The link on which they were given. `None`: several links.
     pub(super) link: Option<LinkId>,
-    /// An operator has said that sessions which are gone count for nothing.
+    /// An operator has said not to wait for sessions that are gone.
     pub(super) is_overridden: bool,
 }
 
@@ -47,7 +47,7 @@ impl ReservationRecord {
         Arc::make_mut(&mut self.shared)
     }
 
-    /// Sets who may be given it, from log index `at` on.
+    /// Sets which clients may get the reserved address, from log index `at` on.
     pub(super) fn allow(&mut self, access: Access, at: LogIndex) {
         let is_given = match access {
             Access::Only(_) => true,
@@ -58,7 +58,7 @@ impl ReservationRecord {
         self.shared_mut().access = access;
     }
 
-    /// Has sessions stop giving it, and begins the wait for what they have promised.
+    /// Closes the reservation to all clients, and begins the wait for what sessions have promised.
     pub(super) fn stop(&mut self, at: LogIndex, now: ClusterTime) -> &mut Wait {
         self.allow(Access::Nobody, at);
         let before = std::mem::replace(&mut self.shared_mut().since, at);

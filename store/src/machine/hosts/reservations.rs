@@ -1,4 +1,4 @@
-//! The table of reservations, and the rounds in which those that wait are looked at.
+//! The table of reservations, and the rounds that check the waiting ones.
 
 use super::record::ReservationRecord;
 use crate::machine::outcome::{Applied, Audience};
@@ -15,7 +15,7 @@ use std::ops::{Bound, Deref};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The pause between two rounds, for each reservation that waits. So rounds take about a hundredth of the time.
+/// The pause between two rounds, per waiting reservation. Rounds then take about 1 % of the time.
 const PAUSE_FOR_EACH: Duration = Duration::from_micros(100);
 
 /// The reservations. They are read as a map. Two overlap only while one of them ends.
@@ -26,12 +26,12 @@ pub(in crate::machine) struct ReservationTable {
     waiting: BTreeSet<Prefix>,
     /// The largest bounds that a reservation ever had.
     bounds_max: Option<FixedBounds>,
-    /// The log index of the configuration in force.
+    /// The log index of the configuration in force. Not updated before the cluster's first reservation.
     network_index: LogIndex,
     /// The last reservation that the present round has looked at.
     looked_at: Option<Prefix>,
     next_round: ClusterTime,
-    /// When a round may next find something to do. Not replicated: it only has the leader send an entry.
+    /// When a round may next find something to do. Not replicated: it only makes the leader send an entry.
     wanted: ClusterTime,
 }
 
@@ -50,7 +50,7 @@ impl ReservationTable {
         self.put_untold(record);
     }
 
-    /// Stores a record in which nothing has changed that frontends go by.
+    /// Stores a record without telling the sessions.
     pub(super) fn put_untold(&mut self, record: ReservationRecord) {
         self.bounds_max = Some(record.shared.bounds.at_least(self.bounds_max.unwrap_or(FixedBounds::ZERO)));
         self.index(&record);
@@ -93,7 +93,8 @@ impl ReservationTable {
         self.among(prefix.bits(), prefix.last_bits())
     }
 
-    /// Whether no correct session can have leased this from a pool, since all have read of a reservation there.
+    /// Whether a reservation overlaps with `prefix` that all range owners have read. No correct session can then have
+    /// leased `prefix` from a pool.
     pub(in crate::machine) fn bars(&self, prefix: Prefix) -> bool {
         self.overlapping(prefix)
             .any(|record| record.wait.as_ref().is_none_or(|wait| wait.taken_from_pools.is_none()))
@@ -111,7 +112,7 @@ impl ReservationTable {
         self.network_index = at;
     }
 
-    /// The reservations that this log entry is to look at. [`ReservationTable::looked`] has to follow if there is a list.
+    /// The reservations to check in this log entry. After `Some`, the caller must call [`ReservationTable::looked`].
     pub(super) fn next_to_look_at(&mut self, now: ClusterTime) -> Option<Vec<Prefix>> {
         if self.looked_at.is_none() {
             if self.waiting.is_empty() || now < self.next_round {
@@ -222,12 +223,12 @@ impl Machine {
         self.reservations.get(&prefix).map(|record| &record.shared)
     }
 
-    /// The reservations after one, in order. The caller holds a lock, so read them in pieces.
+    /// The reservations above `after`, in order. The caller holds a lock, so read them in pieces.
     pub fn reservations_above(&self, after: Option<Prefix>) -> impl Iterator<Item = &Arc<Reservation>> {
         self.reservations.range(above(after)).map(|(_, record)| &record.shared)
     }
 
-    /// The same for those that wait to begin, to end, or to go to another client.
+    /// Like [`Self::reservations_above`], but only those that wait to begin, to end, or to go to another client.
     pub fn waiting_reservations_above(
         &self,
         after: Option<Prefix>,
@@ -235,7 +236,7 @@ impl Machine {
         self.reservations.waiting.range(above(after)).filter_map(|prefix| self.reservation(*prefix))
     }
 
-    /// Whether a reservation is one of these.
+    /// Whether a reservation waits to begin, to end, or to go to another client.
     #[must_use]
     pub fn reservation_waits(&self, prefix: Prefix) -> bool {
         self.reservations.waiting.contains(&prefix)

@@ -1,4 +1,4 @@
-//! The table of the store's own hosts, and how hosts are found. Those of the network file are in the network.
+//! The table of the store's own hosts, and the look-up of hosts. The network file's hosts are kept in the network.
 
 use crate::machine::Machine;
 use crate::machine::records::Records;
@@ -74,7 +74,7 @@ impl Machine {
         self.hosts.named(name).or_else(|| self.network.as_ref()?.host_named(name))
     }
 
-    /// The same by its key.
+    /// The host with this key, of the store or of the network file.
     #[must_use]
     pub fn host_with(&self, key: &HostKey) -> Option<&Arc<Host>> {
         self.hosts.with(key).or_else(|| self.network.as_ref()?.host_with(key))

@@ -41,7 +41,7 @@ impl Machine {
         }
     }
 
-    /// Begins to end the reservations of a host, except those of `new`, which has the same key.
+    /// Begins to end the reservations of `old`, except those that `new` keeps. `new` has the same key.
     pub(super) fn end_reservations(&mut self, old: &Host, new: Option<&Host>, out: &mut Applied) {
         for prefix in old.fixed.iter().filter(|prefix| new.is_none_or(|new| !new.fixed.contains(prefix))) {
             let Some(mut record) = self.reservations.get(prefix).cloned() else { continue };
@@ -80,13 +80,15 @@ impl Machine {
         self.reservations.looked(&prefixes, self.time);
     }
 
-    /// A fixed lease leaves no record, so its address looks as if nobody ever had it. If its former client could have it
-    /// adopted (R7), it might take it from a client of which the owner of the range has not told yet.
+    /// Forbids adoption (R7) where a reservation has ended. A fixed lease leaves no record, so its address looks
+    /// unused. If the former client could have it adopted, it might take the address from a new client whose lease the
+    /// range's owner has not told yet.
     fn bar_adoption(&mut self, prefix: Prefix) {
         let pools = self.network.iter().flat_map(|network| network.pools_at(prefix));
         for ranges in pools.filter_map(|pool| pool.ranges_at(prefix)) {
             if !self.ranges.contains_key(ranges.end()) {
-                // This counts when a range is granted.
+                // A range that was never granted has no record to mark. It is checked against `granted_before` when it
+                // is granted.
                 self.granted_before.add(prefix.bits(), prefix.last_bits());
             }
             let granted: Vec<_> = self.ranges.range(ranges).map(|(range, _)| *range).collect();
@@ -94,11 +96,12 @@ impl Machine {
         }
     }
 
-    /// The record of a reservation that waits for its host, if more clients may be given it now.
+    /// The new record of a waiting reservation, if it can be opened to more clients now. `None` if nothing changes.
     fn advanced(&self, record: &ReservationRecord) -> Option<ReservationRecord> {
         let wait = record.wait.as_deref().filter(|_| record.shared.host.is_some())?;
         if self.obstacles(record).next().is_some() {
-            // The client that has it anyway need not wait for itself, if it is the host.
+            // The client that has the address need not wait for its own lease. Frontends check that it fits the host's
+            // key.
             if record.shared.access != Access::Nobody {
                 return None;
             }
@@ -121,7 +124,8 @@ impl Machine {
         Some(record)
     }
 
-    /// The client whose longer or shorter prefixes are all that a reservation waits for.
+    /// The client that holds everything a reservation waits for, if there is one. This happens when its prefix is made
+    /// longer or shorter.
     fn holder_of_overlaps<'m>(&'m self, record: &'m ReservationRecord) -> Option<&'m Duid> {
         let mut holders = self.obstacles(record).map(|(obstacle, _)| match obstacle {
             Obstacle::Lease(lease) if lease.state == LeaseState::Active => Some(&lease.binding.duid),

@@ -59,8 +59,8 @@ impl Machine {
         self.note_conflict(epoch, update.prefix, record.binding.clone(), kind);
     }
 
-    /// R9: a session gave the binding an address, and the binding still has another one from another session. That is as
-    /// it should be if the other one's pool was taken out.
+    /// R9: a session gave the binding an address, and the binding still has another one from another session. That is
+    /// as it should be if the other one's pool was taken out.
     pub(super) fn note_two_addresses(&mut self, epoch: Epoch, lease: &Lease) {
         let is_due = |lease: &Lease| {
             let (kind, link) = (lease.binding.kind, lease.binding.link);

@@ -1,6 +1,6 @@
 //! When leases end by themselves or by an operator's order, and the reminders for that.
 //!
-//! Every record that changes goes through [`Machine::put_lease`], which reminds of its end.
+//! Every record that changes goes through [`Machine::put_lease`], which sets the reminder for its end.
 
 use crate::machine::Machine;
 use crate::machine::command::FORMAT_FREE_BOUNDED;

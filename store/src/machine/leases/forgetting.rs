@@ -1,4 +1,4 @@
-//! Free leases are forgotten, the oldest first, so that clients which come once leave nothing behind.
+//! The store forgets free leases, the oldest first, so that clients that come only once leave no record behind.
 //!
 //! R7 adopts only addresses that never had a record. So the range of a forgotten lease is marked, and its owner gets a
 //! fresh one for new clients. Small pools forget nothing by default: their size bounds their records, and they have no
@@ -13,7 +13,8 @@ use leasehold_proto::words::PoolId;
 
 /// How many free leases a large pool keeps, unless `free_leases_kept` says otherwise.
 const KEPT_IN_LARGE_POOLS: u32 = 65_536;
-/// How many are forgotten for each that becomes free. Why more than one: a pool comes down to a lower bound by itself.
+/// The most leases forgotten for each lease that becomes free. Why more than one: when the limit is lowered, the number
+/// of records must shrink to it.
 const FORGOTTEN_AT_ONCE: usize = 2;
 
 impl Machine {

@@ -44,7 +44,8 @@ impl Machine {
             // Sessions of an old cluster may have extended it, and nothing is known of them here.
             return false;
         }
-        // The queue waits for every present session. So must this, or nodes free at different log indexes.
+        // The queue waits for every present session. This check must do the same, or nodes would free the lease at
+        // different log indexes.
         self.extenders(relationship)
             .filter(|s| !s.is_gone() || self.may_know(relationship, s, lease))
             .filter(|s| could_have_extended(s, lease) && !is_overridden(s, lease))
@@ -63,7 +64,7 @@ impl Machine {
             .max()
     }
 
-    /// When a lease is free that nobody extends from now on, if present sessions acknowledge its end.
+    /// When a lease becomes free if nobody extends it from now on and the present sessions acknowledge its end.
     pub(in crate::machine) fn free_at_latest(&self, lease: &Lease) -> ClusterTime {
         let ends = if lease.state.awaits_freeing() { self.time } else { self.lease_moment(lease.prefix) };
         let ended = Lease { version: self.applied, ..lease.clone() };

@@ -7,13 +7,13 @@ use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::words::{Epoch, LogIndex};
 
 impl Machine {
-    /// Puts a lease on record as one of the old cluster, so that it waits as those of the export do. Returns false if
-    /// its address may be in use and cannot get a record.
+    /// Records a lease of the old cluster, which then waits like the leases of the export. Returns false if its address
+    /// may be in use and cannot get a record.
     pub(in crate::machine) fn take_old_lease(&mut self, update: &LeaseUpdate, out: &mut Applied) -> bool {
         let is_active = update.kind == UpdateKind::Promise;
         if let Some(record) = self.leases.get(&update.prefix).filter(|l| l.state != LeaseState::Free) {
-            // The export, or the frontend that handed over first, may be behind. An active lease counts more than one that
-            // has ended, and of two active ones that whose client was heard last.
+            // The export, or the frontend that handed over first, may be out of date. An active lease wins over an
+            // ended one. Of two active leases, the one whose client was heard last wins.
             let is_later = if record.binding == update.binding {
                 record.state == LeaseState::Reset
             } else {
@@ -38,7 +38,7 @@ impl Machine {
             return !is_active;
         }
         let lease = Lease {
-            // Its client cannot take an ended lease back: another frontend may know of a later holder.
+            // `Reset` keeps the client from getting an ended lease back: another frontend may know of a later holder.
             state: if is_active { LeaseState::Active } else { LeaseState::Reset },
             valid_until: update.valid_until.min(self.old_promises_until),
             acked_until: update.ack_until.min(self.old_promises_until),

@@ -22,8 +22,9 @@ use leasehold_proto::words::Epoch;
 /// outage that uses up all eight is over before the next one.
 const LIFETIMES_AHEAD: u32 = 8;
 
-/// Whether two updates make the same promise. The time at which a client was last heard is not part of it: the
-/// frontend's clock for it runs ahead while no store node leads. To correct that time is no sign of a broken frontend.
+/// Whether two updates make the same promise. The time at which the client was last heard is not compared: the
+/// frontend's estimate of cluster time runs ahead while no store node leads. So a correction of that time does not mean
+/// that the frontend is broken.
 pub(super) fn promises_alike(a: &LeaseUpdate, b: &LeaseUpdate) -> bool {
     let promise = |u: &LeaseUpdate| (u.valid_until, u.valid, u.preferred, u.ack_until);
     matches!(a.kind, UpdateKind::Release | UpdateKind::Decline) || promise(a) == promise(b)

@@ -86,8 +86,8 @@ impl Machine {
             self.is_same_holding(record, update)
                 && (self.format < FORMAT_LEASES_FOLLOW || could_have_extended(session, record))
         });
-        // A frontend that left the configuration could otherwise delay that moment for ever. What it promised is still
-        // waited for (R2).
+        // If its frontend left the configuration, `acked_until` does not count: the session could keep raising it and
+        // never be dead for certain. The store still waits for what the session promised (R2).
         let same_holding = same_holding.filter(|_| self.is_kept(session));
         let acked_until = same_holding.map_or(ClusterTime::ZERO, |r| r.acked_until);
         if self.is_dead(session, pool, acked_until) && !is_off(Mechanism::LateUpdates) {
@@ -273,7 +273,7 @@ impl Machine {
         state: LeaseState,
         out: &mut Applied,
     ) -> Result<(), UpdateRefusal> {
-        // The record may be of a pool that was there before, and of other partners.
+        // The record may belong to an earlier pool, and so to another relationship.
         let Some(relationship) = self.pools.get(&record.pool).map(|p| p.pool.relationship) else {
             return Err(UpdateRefusal::UnknownLease);
         };

@@ -20,13 +20,14 @@ pub(in crate::machine) struct Allowances {
 /// The wait until the configured allowances replace larger ones.
 #[derive(Debug, Clone, Copy)]
 struct Lowering {
-    /// The log index of the change, as long as a session has not acknowledged it.
+    /// The log index of the change. `None` once every session has acknowledged it.
     unread: Option<LogIndex>,
     until: ClusterTime,
 }
 
 impl Allowances {
-    /// A configuration brings other allowances.
+    /// Takes the allowances of a new configuration. Larger values count at once, and the wait for smaller ones
+    /// restarts.
     pub(super) fn change(&mut self, new: Timing) {
         *self = Self { largest: Some(self.largest.map_or(new, |old| old.at_least(new))), lowering: None };
     }
@@ -61,7 +62,7 @@ impl Machine {
         self.allowances.largest.unwrap_or_default()
     }
 
-    /// Goes over to smaller allowances if their time has come. Needs no reminder: to do this later is safe.
+    /// Switches to smaller allowances once their wait is over. Needs no reminder, because switching late is safe.
     pub(in crate::machine) fn lower_allowances(&mut self) {
         let Some(configured) = self.network.as_ref().map(|network| network.timing) else { return };
         if configured == self.timing() || self.format < FORMAT_WAITS_END || self.restoring {
@@ -82,8 +83,8 @@ impl Machine {
         }
     }
 
-    /// When every session is dead for certain that reads nothing from now on. Such a session hears of no extension and no
-    /// acknowledgement either.
+    /// When all sessions are dead for certain if they read nothing from now on. A session that reads nothing learns of
+    /// no extension and no acknowledgement either.
     fn untold_promises_over(&self) -> ClusterTime {
         let extended_at = self.sessions.values().map(|s| s.extended_at).min().unwrap_or(self.time);
         let acked_until = self.leases.acked_until_max();
@@ -94,7 +95,7 @@ impl Machine {
         dead.max().unwrap_or(self.time).max(self.all_fixed_over_from_now())
     }
 
-    /// When the last lease on record expires. One without end needs no guard.
+    /// When the last lease on record expires. Infinite leases are left out: they need no guard.
     fn told_promises_over(&self) -> ClusterTime {
         let fixed = self.reservations_above(None).filter_map(|reservation| reservation.lease.as_ref());
         let ends = self

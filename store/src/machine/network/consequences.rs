@@ -23,7 +23,8 @@ struct Offered<'w> {
 type Offers<'w> = BTreeMap<(&'w str, i32, u32), Vec<Offered<'w>>>;
 
 impl Machine {
-    /// The pools in force of which leases end or go to another server if this configuration, as written, is applied.
+    /// The pools in force whose leases would end or go to another server if this configuration, as written, were
+    /// applied.
     #[must_use]
     pub fn consequences(&self, written: &v1::Network) -> Vec<v1::PoolChange> {
         let Ok(concrete) = self.made_concrete(written) else { return Vec::new() };
@@ -52,8 +53,8 @@ impl Machine {
         same.map(|class| class.name.as_str()).collect()
     }
 
-    /// By pool, how many active leases lie on what the file's hosts reserve and nobody has reserved yet. A lease of a
-    /// client with the host's DUID does not count.
+    /// For each pool, the number of active leases on addresses that the file's hosts newly reserve. A lease of a client
+    /// with the host's DUID does not count.
     fn newly_reserved(&self, new: &v1::Network) -> BTreeMap<PoolId, u64> {
         let mut counts = BTreeMap::new();
         for host in &new.hosts {
@@ -160,7 +161,7 @@ impl Machine {
     }
 }
 
-/// The links and kinds of leases for which there is a pool that any new client may get a lease of.
+/// The links and kinds of leases that have a pool open to every new client.
 fn open_pools<'w>(pools: impl IntoIterator<Item = &'w v1::Pool>) -> BTreeSet<(&'w str, i32)> {
     let open = pools.into_iter().filter(|pool| pool.classes.is_empty() && !pool.renew_only);
     open.map(|pool| (pool.link.as_str(), pool.kind)).collect()

@@ -1,12 +1,12 @@
-//! Leases whose pool was taken out or cut, while another pool offers their addresses now. They go over to that pool,
-//! its heir, and their clients keep them (PD-14).
+//! Leases whose pool was taken out or cut, and whose addresses another pool offers now. That pool is the heir: the
+//! leases move to it, and their clients keep them (PD-14).
 //!
-//! With the leases goes what R2 and R4 rest on. The heir counts the longest MCLT, autonomy and lifetime that its
-//! predecessor ever had. If the heir is of another relationship, the frontends that may know the leases count there as
-//! partners that have left, until they have read of the change.
+//! The values that R2 and R4 depend on move with the leases. The heir counts the longest MCLT, autonomy and lifetime
+//! that the old pool ever had. If the heir belongs to another relationship, the frontends that may know the leases
+//! count as former partners of that relationship until they have acknowledged the change.
 //!
-//! Ranges do not go over: the heir is granted its own, once nobody owns the old ones (`ranges/slices`). Does not know
-//! why a pool lost addresses: it may have got another range size, beginning, relationship or number of shards.
+//! Ranges do not move: the heir's own ranges are granted once nobody owns the old ones (`ranges/slices`). Does not know
+//! why a pool lost addresses: its range size, first address, relationship or number of shards may have changed.
 
 use super::pool::PoolState;
 use crate::machine::Machine;
@@ -42,7 +42,7 @@ impl Machine {
         self.pools.get(heir).filter(is_heir).map(|heir| heir.pool.id)
     }
 
-    /// The pools that offer addresses which this one had and does not offer any more.
+    /// The pools that now offer addresses which the pool `of` has lost.
     fn heirs(&self, in_force: &InForce, of: &PoolState) -> Vec<PoolId> {
         let (old, geometry) = (&of.pool, &of.pool.geometry);
         if of.retired.or(of.cut).is_none() {
@@ -63,7 +63,7 @@ impl Machine {
         before_end.take_while(touches).filter(is_alike).map(|heir| heir.pool.id).collect()
     }
 
-    /// The retired pools that had addresses of this one.
+    /// The retired pools that had addresses of `heir`.
     pub(in crate::machine) fn former_pools(&self, heir: &PoolState) -> impl Iterator<Item = &PoolState> {
         let (pool, geometry) = (&heir.pool, heir.pool.geometry);
         let is_former = move |old: &&PoolState| {
@@ -74,7 +74,7 @@ impl Machine {
         self.unsettled.pools.iter().filter_map(|id| self.pools.get(id)).filter(is_former)
     }
 
-    /// A configuration was applied: prepares the heirs of all pools that lost addresses for the leases that come.
+    /// Runs after a configuration is applied. Prepares the heirs of all pools that lost addresses to take their leases.
     pub(in crate::machine) fn prepare_heirs(&mut self) {
         let in_force = self.in_force();
         let losing: Vec<PoolId> = self.unsettled.pools.iter().copied().collect();
@@ -105,8 +105,8 @@ impl Machine {
         }
     }
 
-    /// The frontends that may know leases of one relationship count as former partners of another one. `lost_at`: the
-    /// log index of the change. It may have been prepared for already.
+    /// Makes the frontends that may know leases of `old` count as former partners of `new`. `lost_at` is the log index
+    /// of the change. May be called more than once for the same change.
     fn wait_for_former_partners(&mut self, old: RelationshipId, new: RelationshipId, lost_at: LogIndex) {
         let (Some(former), Some(before)) = (self.relationships.get(&old), self.relationships.get(&new))
         else {
@@ -132,7 +132,7 @@ impl Machine {
         }
     }
 
-    /// Gives a lease to the heir of its pool, and tells all who know it or have to know it now.
+    /// Moves a lease to its pool's heir, and tells the sessions of the old and the new relationship.
     pub(super) fn inherit(&mut self, prefix: Prefix, heir: PoolId, out: &mut Applied) {
         let relationship_of = |id: &PoolId| self.pools.get(id).map(|state| state.pool.relationship);
         let Some(lease) = self.leases.get(&prefix) else { return };
@@ -145,7 +145,8 @@ impl Machine {
         self.put_lease(lease);
     }
 
-    /// A lease as it is in another pool.
+    /// A copy of `lease` that belongs to `pool`. If the logical server changes, the client has no reconfigure key any
+    /// more.
     pub(in crate::machine) fn lease_of(&self, pool: PoolId, lease: &Lease) -> Lease {
         let server_of = |id| self.pools.get(&id).map(|state| state.pool.relationship);
         let is_same_server = lease.pool == pool || server_of(lease.pool) == server_of(pool);

@@ -76,8 +76,8 @@ impl Machine {
         version
     }
 
-    /// Whether a configuration changes moments for which there are reminders. One that becomes earlier needs a new
-    /// reminder. One that becomes later is found out when its old moment comes.
+    /// Whether a configuration changes moments that have reminders. A moment that becomes earlier needs a new reminder.
+    /// A moment that becomes later is noticed when the old reminder comes up.
     fn moments_move(&self, new: &Network) -> bool {
         let quarantine_before = |id| self.pools.get(&id).map(|state| state.pool.decline_quarantine);
         new.pools.iter().any(|p| quarantine_before(p.id).is_some_and(|before| before != p.decline_quarantine))

@@ -25,7 +25,7 @@ pub(in crate::machine) struct PoolState {
     /// sessions tell.
     pub(in crate::machine) mclt_max: Duration,
     pub(in crate::machine) autonomy_max: Duration,
-    /// What silent sessions may still go by (R4). None for log entries of a format before 3.
+    /// The MCLT and autonomy that silent sessions may still use (R4). None for log entries of a format before 3.
     pub(super) unread: Option<Unread>,
     /// The longest valid lifetime that the pool ever had. A session that is cut off may have promised it.
     pub(in crate::machine) valid_max: Lifetime,
@@ -159,7 +159,8 @@ impl PoolState {
     }
 }
 
-/// All pool generations. They are read as a map. What else than the configuration changes a pool has a method here.
+/// All pool generations. They are read as a map. Each change that does not come from the configuration has a method
+/// here.
 #[derive(Debug, Default)]
 pub(in crate::machine) struct PoolTable {
     records: Records<PoolId, PoolState>,

@@ -14,7 +14,7 @@ use leasehold_proto::words::{Epoch, FrontendId, LogIndex, PoolId, Prefix, RangeI
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Who may still have something to release.
+/// The pools and frontends that may still have something to release.
 #[derive(Debug, Default)]
 pub(in crate::machine) struct Unsettled {
     /// Pools that were retired or cut.
@@ -50,7 +50,7 @@ impl Machine {
             self.settle_pool(id, &in_force, &mut left, out);
         }
         if self.pools.len() < before {
-            // Moments depend on pools. An earlier one must be in the index of every node.
+            // The deadlines of sessions depend on pools. If one has moved earlier, every node needs a reminder for it.
             self.schedule_sessions();
         }
         self.settle_leavers(&mut left, out);
@@ -105,7 +105,7 @@ impl Machine {
     fn sweep(&mut self, id: PoolId, in_force: &InForce, left: &mut usize, out: &mut Applied) {
         let Some(state) = self.pools.get(&id) else { return };
         let Some(from) = state.sweep_from.filter(|_| *left > 0) else { return };
-        // The first of all prefixes that begin at this address, which is the shortest.
+        // Of all prefixes that begin at this address, the shortest sorts first.
         let start = Prefix::new(from, 128 - from.trailing_zeros()).unwrap_or(Prefix::address(from));
         let end = Prefix::address(state.pool.geometry.last_bits());
         let mut looked = 0;

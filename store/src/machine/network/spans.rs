@@ -1,8 +1,8 @@
-//! The MCLT and autonomy by which sessions may go (R4).
+//! The MCLT and autonomy ("spans") that sessions may still use (R4).
 //!
-//! A session that is cut off goes by the configuration that it read last. So after a change, the larger values count
-//! for every session that has not acknowledged it. The others go by the present ones: what they promised before, they
-//! have told.
+//! A session that is cut off uses the configuration that it read last. So after a change, the larger values count for
+//! every session that has not acknowledged the change. For the other sessions the present values count: they have told
+//! the store all that they promised before.
 
 use super::pool::PoolState;
 use crate::machine::Machine;
@@ -41,7 +41,7 @@ impl Spans {
     }
 }
 
-/// What sessions may go by that have not read of the last change.
+/// The spans that count for sessions which have not acknowledged the last change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::machine) struct Unread {
     largest: Spans,
@@ -50,7 +50,8 @@ pub(in crate::machine) struct Unread {
 }
 
 impl Unread {
-    /// All sessions know the present configuration. What the sessions of a cluster that is lost may go by stays known.
+    /// All sessions know the present configuration. `largest` is kept, because sessions of a lost cluster may still use
+    /// it.
     pub(super) fn all_read(largest: Spans) -> Self {
         Self { largest, since: LogIndex(0) }
     }
@@ -71,12 +72,12 @@ impl PoolState {
         Spans { mclt: self.mclt_max, autonomy: self.autonomy_max }
     }
 
-    /// The largest spans by which any session may go.
+    /// The largest spans that any session may still use.
     pub(in crate::machine) fn spans_unread(&self) -> Spans {
         self.unread.map_or(self.largest_ever(), |unread| unread.largest)
     }
 
-    /// The largest spans by which a session may go that has read the log up to an index.
+    /// The largest spans that a session may use if it has read the log up to `read`.
     pub(in crate::machine) fn spans_for(&self, read: LogIndex) -> Spans {
         match self.unread {
             Some(unread) if read >= unread.since || is_off(Mechanism::LongerSpans) => Spans::of(&self.pool),
@@ -84,13 +85,13 @@ impl PoolState {
         }
     }
 
-    /// Whether a session that reads on from one log index to another goes by other spans from then on.
+    /// Whether a session reads the last change of the spans when it advances from log index `from` to `to`.
     pub(in crate::machine) fn learns_spans(&self, from: LogIndex, to: LogIndex) -> bool {
         self.unread.is_some_and(|unread| from < unread.since && unread.since <= to)
     }
 
-    /// The pool gets these spans now, at this log index. `all_have_read`: no session goes by earlier ones than the
-    /// present ones.
+    /// Notes that the pool's spans change to `new` at log index `at`. `all_have_read`: every session has acknowledged
+    /// the change before this one.
     pub(super) fn change_spans(&mut self, new: Spans, at: LogIndex, all_have_read: bool) {
         let present = Spans::of(&self.pool);
         let before = if all_have_read { present } else { self.spans_unread().largest(present) };
@@ -99,8 +100,8 @@ impl PoolState {
         }
     }
 
-    /// Leases of another pool come here, which lost them at log index `at`. A session that has not read of that goes by
-    /// the spans of that pool.
+    /// The pool inherits leases that another pool lost at log index `at`. A session that has not acknowledged this
+    /// still uses that pool's spans, `former`.
     pub(super) fn take_spans_of(&mut self, former: Spans, at: LogIndex) {
         let since = self.unread.map_or(at, |unread| unread.since.max(at));
         self.unread = Some(Unread { largest: self.spans_unread().largest(former), since });
@@ -114,8 +115,8 @@ impl Machine {
         self.sessions.all_have_read(unread.since)
     }
 
-    /// A format begins in which it is known what each session has read. Before, the largest values ever counted for
-    /// all.
+    /// Runs when the log changes to a format that tracks which spans each session has read. In older formats, a pool's
+    /// largest values ever count for all sessions.
     pub(in crate::machine) fn find_unread_spans(&mut self) {
         let unknown: Vec<PoolId> =
             self.pools.iter().filter(|(_, state)| state.unread.is_none()).map(|(id, _)| *id).collect();

@@ -1,8 +1,8 @@
-//! The versions of the configuration that operators applied, for `admin network history` and what goes with it.
+//! The versions of the configuration that operators applied, for `admin network history` and related commands.
 //!
-//! Owns which versions are kept, and whether a change is based on the latest one. What the store changes by itself
-//! (`spreading`) raises the version too, but is not kept: no operator would look for it. Does not know what differs
-//! between two versions.
+//! Decides which versions are kept, and whether a change is based on the latest one. A change that the store makes by
+//! itself (`spreading`) raises the version too, but is not kept: no operator would look for it. Does not know what
+//! differs between two versions.
 
 use super::spreading::clear_numbers;
 use crate::machine::Machine;
@@ -13,7 +13,7 @@ use prost::Message;
 
 /// The most versions that are kept.
 const VERSIONS_MAX: usize = 100;
-/// The most octets that they have together. The latest version is kept whatever its size, which is 8 MiB at most.
+/// The most octets of all kept versions together. The latest version is always kept; it has at most 8 MiB.
 const OCTETS_MAX: usize = 16 << 20;
 
 impl Machine {
@@ -34,15 +34,15 @@ impl Machine {
         }
     }
 
-    /// Keeps the configuration in force if it comes from a time in which no versions were kept. So operators can go back
-    /// to it after their first change. Nobody knows who applied it.
+    /// Keeps the configuration in force if no version is kept yet, because an older format kept none. Operators can
+    /// then go back to it after their first change. Who applied it is unknown.
     pub(in crate::machine) fn keep_unknown_version(&mut self) {
         if self.versions.is_empty() {
             self.keep_version(v1::VersionNote::default());
         }
     }
 
-    /// Checks whether a change may be applied that is based on this version. 0: on any.
+    /// Checks whether a change that is based on version `expected` may be applied. 0 accepts any version.
     ///
     /// # Errors
     /// When an operator has applied another one since, or there is no such version yet.

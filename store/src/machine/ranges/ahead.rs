@@ -1,11 +1,11 @@
 //! Ranges that a restored cluster grants at once, while promises of the old cluster may still be in force.
 //!
-//! The old cluster may have granted ranges that its export does not show. It granted them upwards. So a very large pool
-//! grants from far above what was ever granted. This is sound only if no pool was changed after the export, since a new
-//! one may have begun anywhere. An operator has to say so.
+//! The old cluster may have granted ranges that its export does not show, but it granted them in ascending order. So a
+//! very large pool grants from far above the highest range ever granted. This is safe only if no pool was changed after
+//! the export, since a new pool may begin anywhere. An operator has to confirm that.
 //!
-//! Where exactly is random, because a cluster may be founded twice from one export: clients may still have leases of
-//! the first one.
+//! The starting point is random, because two clusters may be founded from one export, one after the other. Clients may
+//! still have leases of the first.
 //!
 //! Does not know when the old promises are over (`founding`). From then on, ranges are granted from below again.
 
@@ -18,17 +18,18 @@ use leasehold_proto::session::RangeRequest;
 use leasehold_proto::words::{Epoch, FrontendId, PoolId, RangeId};
 use std::num::NonZeroU64;
 
-/// How many ranges the old cluster cannot have granted after its export. Why 2^26: a range is granted when others are
-/// full or their frontend has crashed, and the store keeps a record of each. These would take more than 6 GB of memory.
-/// A /64 has 2^32 ranges by default, and under `[auto]` each of 16 parts has 2^28.
+/// The old cluster granted fewer ranges than this after its export. Why 2^26: a range is granted when others are full
+/// or their frontend has crashed, and the store keeps a record of each. 2^26 records would take more than 6 GB of
+/// memory. A /64 has 2^32 ranges by default, and under `[auto]` each of 16 parts has 2^28.
 pub(in crate::machine) const AHEAD_BY: u64 = 1 << 26;
 
 impl Machine {
-    /// Finds for each pool from where it can grant at once, if the network is that of the old cluster.
+    /// Chooses the slice from which each pool grants at once. Without a `seed` the network may have changed, and no
+    /// pool grants ahead.
     pub(in crate::machine) fn prepare_ahead(&mut self, seed: Option<NonZeroU64>) {
         let start = |state: &PoolState| {
             let used = state.fresh_slices_used.max(state.ahead_next);
-            // The upper half is left for the next time.
+            // The upper half of the unused slices is left for the next restore.
             let room = (state.offered_last_slice().saturating_sub(used) / 2).checked_sub(AHEAD_BY)?;
             let offset = seed?.get().checked_rem(room)?;
             let is_alone = state.retired.is_none() && !self.pools.values().any(|other| shares(state, other));
@@ -47,7 +48,7 @@ impl Machine {
         ahead.map(|state| state.pool.name.as_str())
     }
 
-    /// Grants ranges while old promises may be in force. There are none for a client that names an address.
+    /// Grants ranges while old promises may be in force. A request for a specific range gets nothing.
     pub(super) fn grant_ahead(
         &mut self,
         epoch: Epoch,
@@ -67,7 +68,8 @@ impl Machine {
     }
 
     fn pick_ahead(&mut self, pool: PoolId, budget: &mut usize) -> SliceSearch {
-        // Nothing of the old cluster is free before its promises are over. So these were granted ahead and given back.
+        // No range of the old cluster is free before its promises are over. So a free range was granted ahead and given
+        // back.
         if let Some(slice) = self.ranges.of_pool(pool).free.first() {
             return SliceSearch::Slice(*slice, false);
         }
@@ -86,7 +88,8 @@ impl Machine {
     }
 }
 
-/// Whether another pool has addresses of this one. Its owners are not known any more, and may still give leases there.
+/// Whether two different pools overlap. The owners of the other pool's ranges are unknown after a restore, and may
+/// still give leases there.
 fn shares(state: &PoolState, other: &PoolState) -> bool {
     state.pool.id != other.pool.id && state.pool.geometry.overlaps(&other.pool.geometry)
 }

@@ -1,7 +1,8 @@
 //! How much of a pool is closed, because frontends crashed.
 //!
-//! A range can outlive its pool, or lie past the end of a pool that was cut. So the addresses count that the pool offers
-//! now, whichever pool had them when the range was granted. Does not know what follows from that (`granting`).
+//! A range can outlive its pool, or lie past the end of a pool that was cut. So this counts closed addresses among
+//! those that the pool offers now, whichever pool had them when the range was granted. Does not know what follows from
+//! the count (`granting`).
 
 use super::RangeUse;
 use super::slices::slots_between;
@@ -12,15 +13,15 @@ use leasehold_proto::pool::Geometry;
 use leasehold_proto::words::{Epoch, FrontendId, RangeId};
 
 impl Machine {
-    /// How many ranges of a frontend are closed: in all, and of the session that has most of them.
+    /// How many ranges of a frontend are closed: the total, and the largest number of any one session.
     pub(super) fn closed_by(&self, pool: &PoolState, frontend: &FrontendId) -> (u64, u64) {
         let of_frontend = |epoch: &Epoch| self.sessions.get(epoch).is_some_and(|s| s.frontend == *frontend);
         let counts = self.closed_in(pool).filter(|(epoch, _)| of_frontend(epoch)).map(|(_, count)| count);
         counts.fold((0, 0), |(all, most), count| (all.saturating_add(count), most.max(count)))
     }
 
-    /// The closed ranges among the addresses that a pool offers: their owners, and how many ranges of this pool they
-    /// are. Those of pools that had these addresses before count as if they were closed here.
+    /// Each owner of closed ranges among the addresses that a pool offers, with their number, measured in ranges of
+    /// this pool. Closed ranges of former pools with these addresses count too.
     pub(super) fn closed_in<'m>(&'m self, pool: &'m PoolState) -> impl Iterator<Item = (Epoch, u64)> + 'm {
         let is_exact = self.format >= FORMAT_LEASES_FOLLOW;
         let former = is_exact.then(|| self.former_pools(pool)).into_iter().flatten();
@@ -33,7 +34,8 @@ impl Machine {
         all.map(here).filter(|(_, count)| *count > 0)
     }
 
-    /// How many ranges of a pool a session closed as ranges of the pool `of`. It closed `count` of those in all.
+    /// Converts a session's closed ranges of the pool `of` into a number of ranges of `pool`. Only addresses that
+    /// `pool` offers count. `count` is the number of all the session's closed ranges in `of`.
     fn closed_among(&self, pool: &PoolState, of: &PoolState, epoch: Epoch, count: u64) -> u64 {
         let (here, there) = (&pool.pool.geometry, &of.pool.geometry);
         let Some((from, to)) = slots_within(of, pool) else { return 0 };
@@ -57,7 +59,7 @@ impl Machine {
     }
 }
 
-/// The first and last slot of a pool that have addresses which another pool offers. `None` if there are none.
+/// The first and last slot of `of` with addresses that `pool` offers. `None` if there are none.
 pub(in crate::machine) fn slots_within(of: &PoolState, pool: &PoolState) -> Option<(u64, u64)> {
     let (here, there) = (&pool.pool.geometry, &of.pool.geometry);
     let (first, last) = (here.first_bits(), here.prefix_at(pool.offered_last_slot).last_bits());

@@ -38,8 +38,8 @@ impl Machine {
         requests: &[RangeRequest],
         out: &mut Applied,
     ) {
-        // R6: a session that is never extended again is granted nothing more. This looks at all pools, and a batch may ask
-        // for ranges of each.
+        // R6: a session that is never extended again is granted nothing more. This looks at all pools, and a batch may
+        // ask for ranges of each.
         if requests.is_empty() || !self.sessions.get(&epoch).is_some_and(|session| self.may_extend(session)) {
             return;
         }
@@ -69,7 +69,8 @@ impl Machine {
             }
             return;
         }
-        // While anything is closed, no reserve is built up. Frontends see only what is closed in the pool itself.
+        // No reserve is granted while any range is closed. The store must check this: frontends do not see closed
+        // ranges of former pools.
         if is_spare && self.closed_in(pool).next().is_some() {
             return;
         }
@@ -106,8 +107,9 @@ impl Machine {
         }
     }
 
-    /// Grants a fresh range to the owner of one in which nothing can be adopted any more (R7), for its new clients. Only
-    /// the lower half of a large pool is used so: the owner gives no new leases from the old range, and must not run dry.
+    /// Grants a fresh range for new clients to the owner of a range in which nothing can be adopted any more (R7).
+    /// Replacements come only from the lower half of a large pool: the owner gives no new leases from the old range,
+    /// and must not run dry.
     pub(in crate::machine) fn replace_range(&mut self, range: RangeId, out: &mut Applied) {
         let (Some(state), Some(pool)) = (self.ranges.get(&range).copied(), self.pools.get(&range.pool))
         else {
@@ -200,7 +202,8 @@ impl Machine {
             return out.tell(Audience::Session(epoch), dry);
         }
         let is_answer_awaited = was_asked && asked_ago < ANSWER_WAIT;
-        // A session that was asked and now asks itself has nothing to give, and its partner may have.
+        // If the session that was asked to give ranges back now asks for ranges, it has none to spare. Its partner may
+        // have some.
         let was_asked_itself = is_chosen && ![epoch, Epoch::NONE].contains(&pool.asked_for);
         if is_answer_awaited && !was_asked_itself {
             return;

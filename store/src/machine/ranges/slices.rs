@@ -44,9 +44,9 @@ impl Machine {
         }
     }
 
-    /// Exactly this slice, if it may be granted, and whether it is untouched ([`SliceSearch::Slice`]). All slices
-    /// before it are put on record then, as if they had been granted and given back. A pool with more than `budget` of
-    /// these has to do without.
+    /// Picks exactly this slice, if it may be granted, and returns whether it is untouched ([`SliceSearch::Slice`]).
+    /// All fresh slices before it get a record, as if they had been granted and given back. Returns `None` if there are
+    /// more of them than `budget` allows.
     pub(super) fn pick_named(&mut self, range: RangeId, budget: &mut usize) -> Option<bool> {
         let RangeId { pool, slice } = range;
         let state = self.pools.get(&pool).filter(|state| slice <= state.offered_last_slice())?;
@@ -79,7 +79,7 @@ impl Machine {
             }
             self.pools.use_fresh_slice(pool);
             if self.ranges.contains_key(&RangeId { pool, slice }) {
-                // Granted after a restore, ahead of all others.
+                // This slice was granted ahead after a restore (`ahead`).
                 continue;
             }
             if !self.is_slice_held(pool, slice, budget) {

@@ -28,7 +28,7 @@ pub(in crate::machine) struct RangeState {
     pub(in crate::machine) used: RangeUse,
     /// Somebody may have had an address of it of which there is no record now. Nothing is adopted there (R7).
     pub(in crate::machine) unclean: bool,
-    /// For that reason its owner was granted another range for new clients.
+    /// The range is unclean, and so its owner was granted another range for new clients.
     pub(in crate::machine) replaced: bool,
 }
 

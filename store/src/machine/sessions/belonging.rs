@@ -4,7 +4,7 @@
 //! A frontend may have promised leases before it read that it left the configuration. The store takes its updates until
 //! the frontend has acknowledged that it left, after all its own earlier updates, or is dead for certain (R4).
 //! Otherwise an address could get a second owner. From then on the frontend changes nothing, and nothing waits for it.
-//! Its autonomy is not extended, so this moment comes whatever the frontend does.
+//! The store does not extend its autonomy, so the wait ends whatever the frontend does.
 
 use super::Session;
 use crate::machine::Machine;
@@ -22,10 +22,10 @@ pub(in crate::machine) struct Members {
     pub(in crate::machine) frontends: BTreeMap<FrontendId, Option<LogIndex>>,
     /// For each present partner: the log index of the configuration that made it one.
     pub(in crate::machine) joined: BTreeMap<FrontendId, LogIndex>,
-    /// For each frontend that left and has nothing there any more: the log index as of which that was so. It is
-    /// forgotten once it has read what it was told until then.
+    /// For each frontend that left: the log index at which it had told everything and owned no range here. The store
+    /// forgets the frontend once its sessions have acknowledged that index.
     pub(in crate::machine) settled: BTreeMap<FrontendId, LogIndex>,
-    /// The name and the server DUID, if the relationship was taken out. It gets them again when it is put back.
+    /// The name and server DUID of a relationship that was taken out. It gets both again when it is put back.
     pub(in crate::machine) former: Option<(String, Duid)>,
 }
 
@@ -71,8 +71,8 @@ impl Machine {
         self.relationships.get(&relationship).is_some_and(|m| m.frontends.contains_key(frontend))
     }
 
-    /// Whether the configuration names a frontend, in a relationship or among those left to the store. Before there is
-    /// a configuration, every frontend counts as named: there is nothing yet to keep from anybody.
+    /// Whether the configuration names a frontend, in a relationship or under `[auto]`. Before there is a
+    /// configuration, every frontend counts as named: there is no secret to protect yet.
     #[must_use]
     pub fn names(&self, frontend: &FrontendId) -> bool {
         let Some(network) = &self.network else { return true };
@@ -84,7 +84,7 @@ impl Machine {
     }
 
     /// Whether a frontend may have a session. It may open a new one (`Epoch::NONE`) only if the configuration names it.
-    /// It may keep an existing one also while that session may have something untold.
+    /// It may also keep an existing session while that session may have promises to tell.
     #[must_use]
     pub fn admits(&self, frontend: &FrontendId, epoch: Epoch) -> bool {
         self.names(frontend) || self.sessions.get(&epoch).is_some_and(|session| self.has_untold(session))
@@ -113,9 +113,9 @@ impl Machine {
         pools.all(|p| self.is_dead(session, p, self.leases.acked_until_max()))
     }
 
-    /// A frontend that left a relationship owns nothing there, and has told everything. Once it has also read what it
-    /// was told, it is forgotten: it hears nothing more of the leases, and its autonomy does not depend on the pools.
-    /// Returns whether there is nothing left to do.
+    /// Forgets a frontend that left a relationship, owns nothing there and has told everything, once it has also
+    /// acknowledged the events sent to it. It then gets no more events about the relationship's leases, and its
+    /// autonomy no longer depends on the relationship's pools. Returns whether there is nothing left to do.
     pub(in crate::machine) fn forget_partner(
         &mut self,
         relationship: RelationshipId,
@@ -142,8 +142,8 @@ impl Machine {
             members.frontends.remove(frontend);
             members.settled.remove(frontend);
         }
-        // Leases that waited for its certain death wait for nobody now, and moments of sessions follow from their
-        // pools.
+        // Leases no longer wait for this frontend to be dead for certain. And a session's deadline depends on its
+        // pools, which have changed.
         self.look_again_at(relationship);
         self.schedule_sessions();
         true
@@ -158,8 +158,8 @@ impl Machine {
         })
     }
 
-    /// Whether a session may know a lease. A frontend that left the relationship has read of no lease that is newer
-    /// than the configuration which removed it, or has read that as well.
+    /// Whether a session may know a lease. If its frontend left the relationship, later leases do not count: a session
+    /// that has read of a later lease has also read that it left.
     pub(in crate::machine) fn may_know(
         &self,
         relationship: RelationshipId,

@@ -75,7 +75,7 @@ impl Machine {
         self.take_fixed(epoch, &batch.fixed, out);
         self.take_registrations(epoch, &batch.registrations, out);
         self.take_back(epoch, &batch.returned, out);
-        // Judged by the autonomy that it went by until now. It may read of a shorter one only in this batch.
+        // The extension is judged by the session's autonomy before this batch, which may acknowledge a shorter one.
         let extended = self.extend(epoch);
         self.acknowledge_events(epoch, batch);
         if batch.closing {

@@ -34,8 +34,8 @@ pub(in crate::machine) struct Session {
     pub(in crate::machine) proven_gone: Option<ClusterTime>,
     /// When an operator said that the frontend is down (R4).
     pub(in crate::machine) declared_down: Option<ClusterTime>,
-    /// The furthest time that the session can know to be acknowledged. Set once it learns nothing more: its process is
-    /// proven gone, or an operator removed the frontend.
+    /// The latest `acked_until` that the session can know of. Set once it learns nothing more: its process is proven
+    /// gone, or an operator removed the frontend.
     pub(in crate::machine) knows_until: Option<ClusterTime>,
     pub(in crate::machine) closed: bool,
     pub(in crate::machine) ended: bool,

@@ -182,7 +182,8 @@ impl AdminService {
     }
 }
 
-/// What `lease free` means by an address: a lease, or a reservation of which only a lost frontend may know a lease.
+/// What `lease free` frees for an address: a lease, or a reservation. A reservation counts even without a lease on
+/// record, since a lost frontend may have given one.
 fn to_free(replica: &Replica, address: u128, length: u32) -> Result<Option<(Prefix, v1::LeaseInfo)>, Status> {
     let machine = &replica.machine;
     let of_pool = machine.lease_covering(address).filter(|lease| lease.state != LeaseState::Free);
@@ -191,7 +192,7 @@ fn to_free(replica: &Replica, address: u128, length: u32) -> Result<Option<(Pref
     if all.is_empty() {
         return Ok(of_pool.map(|lease| (lease.prefix, view::lease(replica, lease))));
     }
-    // After a prefix was made longer or shorter, one of the two is in use.
+    // After a reserved prefix was made longer or shorter, the address lies in two prefixes. Only one of them is in use.
     all.extend(of_pool.map(|lease| lease.prefix));
     let mut meant = all.iter().filter(|prefix| length == 0 || u32::from(prefix.len_bits()) == length);
     let (Some(&prefix), None) = (meant.next(), meant.next()) else {

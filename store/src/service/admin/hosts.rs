@@ -1,6 +1,7 @@
 //! Listing, adding and removing hosts.
 //!
-//! Owns the bounds of requests, and the check that all programs of the cluster know hosts. The machine judges each host.
+//! Owns the bounds of requests, and the check that all programs of the cluster know hosts. The machine judges each
+//! host.
 
 use super::super::replica::{Replica, lock};
 use super::{AdminService, words};
@@ -33,7 +34,7 @@ pub(super) fn prefix(raw: &v1::Prefix) -> Result<Prefix, Status> {
     convert::prefix(raw).map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-/// Refuses what would have the store send connected frontends away.
+/// Refuses a change that would make the store refuse connected frontends, because they do not know hosts.
 pub(super) fn need_frontends_with_hosts(replica: &Replica) -> Result<(), Status> {
     let older: BTreeSet<&str> = replica.hub.frontends_without_hosts().map(FrontendId::as_str).collect();
     if older.is_empty() {
@@ -134,7 +135,7 @@ impl AdminService {
             let fixed = old.iter().chain(replica.machine.host_named(name)).flat_map(|host| &host.fixed);
             waiting.extend(fixed.copied().filter(|prefix| replica.machine.reservation_waits(*prefix)));
         }
-        // The full pieces of a large import would push all else out of the journal.
+        // A large import comes in full requests. These are only logged, or they would push all else out of the journal.
         if names.len() == HOSTS_AT_ONCE {
             tracing::info!("{} hosts were changed {by}", changed.len());
         } else if !changed.is_empty() {

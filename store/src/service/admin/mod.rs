@@ -101,7 +101,7 @@ impl AdminService {
         }
     }
 
-    /// Only on the leader: the store nodes for whose sake entries keep the format of an older release.
+    /// Only on the leader: the store nodes that keep the log in the format of an older release.
     fn older_members(&self, machine: &Machine) -> Vec<String> {
         if machine.format() == FORMAT_VERSION { Vec::new() } else { self.node.older_members() }
     }

@@ -1,4 +1,4 @@
-//! Reconfigure: an operator has clients asked for a message.
+//! Reconfigure: an operator tells the frontends to ask clients for a message.
 //!
 //! Owns drawing the cluster's secret when a configuration needs one for the first time, and looking up names. Does not
 //! know keys, and which frontend asks which client. The secret goes into a command and nowhere else (SEC-07).

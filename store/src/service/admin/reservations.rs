@@ -68,7 +68,7 @@ fn wait(replica: &Replica, reservation: &Reservation) -> v1::WaitInfo {
     }
 }
 
-/// Whether a client is a host. `None` if that depends on what relays say.
+/// Whether a client fits a host's key. `None` if that depends on what relays say.
 fn fits(key: &HostKey, client: &Duid) -> Option<bool> {
     let [_, port @ .., link_layer, duid] = key.fields();
     let client = client.as_bytes();

@@ -9,12 +9,12 @@ use leasehold_proto::words::{Epoch, FrontendId, PoolId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A lease with names for numbers.
+/// A lease for display, with the names of its link, pool, frontend and host.
 pub(super) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
     let machine = &replica.machine;
     let link = machine.network().and_then(|n| n.link(lease.binding.link));
     let fixed = lease.pool == PoolId(0);
-    // An older lease was promised to the host that had the reservation before.
+    // A lease from before `since` was promised to the reservation's previous host.
     let reservation = machine.reservation(lease.prefix).filter(|r| fixed && lease.born >= r.since);
     v1::LeaseInfo {
         fixed,

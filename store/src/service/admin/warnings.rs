@@ -66,8 +66,8 @@ fn silent_nodes(metrics: &NodeMetrics) -> Option<String> {
     })
 }
 
-/// Links that a frontend does not serve though it lives. If its partner does not serve them either, their clients get no
-/// answer.
+/// Links that a frontend does not serve though it lives. If its partner does not serve them either, their clients get
+/// no answer.
 fn unserved_links(replica: &Replica) -> Vec<String> {
     let Some(network) = replica.machine.network() else { return Vec::new() };
     let standings = replica.partner_standings();
@@ -125,7 +125,7 @@ fn full_pools(replica: &Replica) -> Vec<String> {
     full
 }
 
-/// Frontends of which two processes run.
+/// Frontends that run as two processes at once.
 fn doubled(replica: &Replica) -> impl Iterator<Item = String> {
     let heard = |session: &SessionView| replica.hub.heartbeat_of(session.epoch).is_some();
     let sessions: Vec<SessionView> = replica.machine.sessions().filter(heard).collect();
