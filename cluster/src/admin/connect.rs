@@ -81,7 +81,7 @@ impl StoreAccess {
         Self { addresses, security, silent: Arc::default(), last: None }
     }
 
-    /// The same for many calls in a row: it stays connected to the node that answered last, and asks that one first.
+    /// A copy for many calls in a row: it stays connected to the node that answered last, and asks that node first.
     pub(super) fn staying(&self) -> Self {
         Self { last: Some(Arc::default()), ..self.clone() }
     }

@@ -28,13 +28,13 @@ pub(super) struct StatusView {
     pub(super) incarnation: u32,
     /// Until when no range is granted, if the cluster was founded anew from an old one.
     pub(super) grants_held_until_ms: Option<u64>,
-    /// Pools that have ranges to grant all the same.
+    /// Pools that have ranges to grant even while grants are held.
     pub(super) pools_not_held: Vec<String>,
     /// While grants are held: the wait ends once these frontends have handed over what they know.
     pub(super) frontends_awaited: Vec<String>,
     pub(super) network_version: u64,
     pub(super) leases: BTreeMap<String, u64>,
-    /// Active ones. `leases` counts only those of pools.
+    /// The number of active fixed leases. `leases` counts only leases from pools.
     pub(super) fixed_leases: u64,
     pub(super) reservations: u64,
     pub(super) reservations_waiting: u64,

@@ -20,7 +20,7 @@ pub enum Cause {
     Standalone,
     /// The store says that the partner is not live, or that another frontend has become the partner.
     PartnerDown,
-    /// The partner has become one a moment ago, and gives no sign that it answers.
+    /// The partner joined the relationship a moment ago, and gives no sign that it answers.
     NewPartner,
     /// The store says that the partner does not serve this link (RFC 7031 §4.7).
     PartnerLinkDown,

@@ -3,7 +3,7 @@
 //!
 //! It owns everything that decides about leases in the frontend:
 //!
-//! - [`leases`]: what is known, owned, promised and dirty; the order of the session; the rules R1 to R9, except that
+//! - [`leases`]: what is known, owned, promised and dirty; the order of the session; the rules R1 to R10, except that
 //!   the store records conflicts (R8).
 //! - [`exchange`]: what each DHCPv6 message means, what the answer is, and who gives it.
 //! - [`admission`]: who goes first while more messages come in than can be answered.
@@ -241,7 +241,7 @@ impl Engine {
         self.news = news;
     }
 
-    /// Whether the configuration gives this frontend a part in any relationship. True while there is none.
+    /// Whether the configuration names this frontend in any relationship. True while there is no configuration.
     #[must_use]
     pub fn is_named(&self) -> bool {
         self.leases.is_named()
@@ -324,7 +324,7 @@ impl Engine {
         [self.leases.next_deadline(), self.exchange.next_deadline()].into_iter().flatten().min()
     }
 
-    /// Finds out whether the process stood still. For a shell that keeps to [`Engine::next_deadline`]: call it with each
+    /// Detects whether the process was paused. For a shell that keeps to [`Engine::next_deadline`]: call it with each
     /// new reading of the clock, before any other input.
     pub fn woke(&mut self, now: LocalTime) {
         if self.leases.has_stood_still(now) {

@@ -1,8 +1,8 @@
 //! What people are shown of the engine: its state, the survival budget, and notes for the log.
 //!
-//! Owns the warnings about interfaces. One whose link is missing in the network configuration is a typing error in one
-//! of two files, and no client there is served (FO-113): the link that was meant is only guessed. On another, clients
-//! can pose as a relay (SEC-05).
+//! Owns the warnings about interfaces. If an interface's link is missing in the network configuration, one of the two
+//! files has a typing error and no client there is served (FO-113); the warning guesses which link was meant. A second
+//! warning names interfaces on which clients can pose as a relay (SEC-05).
 
 use super::budget::{StoreReach, SurvivalBudget};
 use super::leases::{ClientAtLimit, Fullness, LeasesStatus, RegistrationNote};
@@ -146,7 +146,7 @@ impl UnservedInterface {
     }
 }
 
-/// All such interfaces, in the order of the frontend's file.
+/// All interfaces whose link is missing in the network, in the order of the frontend's file.
 fn unserved(network: &Network, interfaces: &[Interface]) -> Vec<UnservedInterface> {
     let names = || network.links.iter().map(|link| link.name.as_str());
     let of = |interface: &Interface| {

@@ -17,9 +17,9 @@ use crate::admin::{AdminCommand, Output, print};
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 
-/// A piece ends once it has this many octets. With one more row it is still below what the store takes.
+/// A piece ends once it has this many octets. Even with one more row it stays below the store's size limit.
 const PIECE_OCTETS: usize = 512 << 10;
-/// The most refusals that people are shown.
+/// At most this many refusals are printed as text.
 const TOLD_MAX: usize = 100;
 
 /// What became of the hosts of a command.
@@ -125,7 +125,7 @@ impl Changes {
         }
     }
 
-    /// The outcome. If a host was refused, it is printed here, and the failure has the reasons.
+    /// Returns the text to print. If a host was refused, prints the text here and fails with the reasons.
     async fn finish(
         mut self,
         command: &AdminCommand,
@@ -232,7 +232,7 @@ pub(super) async fn import(
     changes.finish(command, access, Some(file)).await
 }
 
-/// A row may want what a later row gives up. So refused rows are sent again as long as hosts change.
+/// A row may need an address that a later row frees. So refused rows are sent again as long as hosts change.
 async fn put_while_it_helps(
     changes: &mut Changes,
     access: &StoreAccess,
@@ -244,7 +244,7 @@ async fn put_while_it_helps(
     while changed < changes.changed {
         changed = changes.changed;
         bar.inc_length(refused.len() as u64);
-        // Backwards: if each host moves to the address of the next one, one turn is enough.
+        // In reverse order: if each host moves to the address of the next one, one pass is enough.
         refused = changes.put(access, refused.into_iter().rev().map(|(row, _)| row), true, bar).await?;
     }
     Ok(refused)

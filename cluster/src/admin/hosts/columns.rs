@@ -4,8 +4,8 @@ use leasehold_proto::words::did_you_mean;
 
 use crate::config::KNOWN_BY;
 
-/// The keys of a host in the order of an export, each with its titles as [`plain`] gives them. Of two columns for one
-/// key, that with the earlier title counts.
+/// The keys of a host in the order of an export, each with its titles as [`plain`] gives them. If two columns match one
+/// key, the column whose title comes first in this list is read.
 pub(super) const COLUMNS: [(&str, &str); 14] = [
     ("name", "name host devicename device computername computer clientname"),
     ("link", "link linkname"),
@@ -32,7 +32,7 @@ pub(super) const COLUMNS: [(&str, &str); 14] = [
 /// Words in the titles of columns whose addresses are not the host's.
 const OF_OTHERS: [&str; 9] =
     ["subnet", "network", "scope", "gateway", "router", "relay", "dns", "nameserver", "dhcpserver"];
-/// Words that make them the host's all the same, as in `Routed subnet`.
+/// Words in a title that override [`OF_OTHERS`]: the addresses in `Routed subnet` are the host's.
 const OF_THE_HOST: [&str; 6] = ["routed", "delegated", "fixed", "static", "reserved", "assigned"];
 
 /// The header is looked for in this many lines.
@@ -68,7 +68,7 @@ fn plain(title: &str) -> String {
 }
 
 impl Header {
-    /// Takes the first of the lines and separators that give the most known titles.
+    /// Finds the header: the line and separator that give the most known titles. In a tie, the first wins.
     pub(super) fn find(text: &str) -> Result<Self, String> {
         let first = text.lines().next().unwrap_or_default().to_ascii_lowercase();
         let named = first.trim_start_matches('"').strip_prefix("sep=").and_then(|rest| rest.bytes().next());
@@ -110,7 +110,7 @@ impl Header {
         })
     }
 
-    /// The title of an unread column that holds an address or prefix in this row which may be the host's.
+    /// The title of an ignored column whose cell in this row may be an address or prefix of the host.
     pub(super) fn unread_with_addresses(&self, row: &csv::StringRecord) -> Option<&str> {
         let is_address = |cell: &str| {
             let first = cell.trim().split([' ', ',', ';', '\n', '/']).next().unwrap_or_default();
@@ -126,7 +126,7 @@ impl Header {
             .map(|(title, _)| title.trim())
     }
 
-    /// A warning if a line above the header looks like a host, as after a sort that took the header along.
+    /// A warning if a line above the header looks like a host, as when the header was sorted with the rows.
     pub(super) fn hosts_above(&self, text: &str) -> Option<String> {
         let is_host = |line: &str| {
             let cells: Vec<&str> = line.split(char::from(self.separator)).collect();

@@ -45,7 +45,7 @@ struct HostView {
     source: &'static str,
 }
 
-/// Has every key, so that programs need not ask whether one is there.
+/// Writes every key, so that programs need not check for missing ones.
 impl Serialize for HostView {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(None)?;
@@ -137,7 +137,7 @@ fn lines(view: &ListView) -> String {
     format!("{}\n\n{}", text(&rows), waits.join("\n"))
 }
 
-/// The store's hosts as CSV. Those of the network file could not be imported again.
+/// The store's hosts as CSV. Hosts of the network file are left out, since they could not be imported again.
 pub(super) async fn export(access: &StoreAccess, stale: bool) -> Result<String, Failure> {
     let notation = notation(access, stale).await?;
     let mut out = csv::Writer::from_writer(Vec::new());

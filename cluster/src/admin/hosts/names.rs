@@ -1,6 +1,6 @@
 //! Names for imported hosts that have none, or one that the store would not take.
 //!
-//! A name follows from its row alone, and must do so in every release: an import finds its hosts again by it.
+//! A name depends on its row alone, and must be the same in every release: a later import finds the host by that name.
 
 use leasehold_proto::v1;
 use leasehold_proto::words::FrontendId;
@@ -9,7 +9,7 @@ use crate::admin::hex;
 
 /// The longest name.
 const LEN_MAX: usize = 63;
-/// What is left of it beside a dash and a hash.
+/// The room left in a name beside a dash and a hash.
 const STEM_MAX: usize = LEN_MAX - 17;
 
 /// Another name for a host, if it needs one.
@@ -32,7 +32,7 @@ pub(super) fn derived(host: &v1::Host) -> Option<String> {
     Some(name.to_owned())
 }
 
-/// The same whether an accent is part of its letter, or follows it as on a Mac.
+/// Removes accents, whether they are part of their letter or follow it, as on a Mac.
 fn without_accents(name: &str) -> String {
     const LETTERS: &str =
         "aàáâãäåāăą cçćč dď eèéêëēėęě gğ iìíîïīı lłľ nñńň oòóôõöøő rř sśšşș tťţț uùúûüūůű yýÿ zźżž";

@@ -50,7 +50,7 @@ pub(super) struct Sheet<'t> {
     /// The line of each name so far.
     names: HashMap<String, usize>,
     about_file: Vec<String>,
-    /// By its kind: the first warning, and in how many more rows it would be given.
+    /// For each kind of warning: the first one, and how many more rows have it.
     about_rows: BTreeMap<&'static str, (String, usize)>,
 }
 
@@ -90,7 +90,7 @@ impl<'t> Sheet<'t> {
         usize::try_from(self.reader.position().byte()).map_or(self.text.len(), |read| self.header.at + read)
     }
 
-    /// The next row, and why it cannot be taken.
+    /// The next row, with the reason if it cannot be imported.
     pub(super) fn next_row(&mut self, notation: &mut HostNotation) -> Option<(Row, Option<String>)> {
         let mut record = StringRecord::with_capacity(256, self.header.keys.len());
         loop {
@@ -165,7 +165,7 @@ impl<'t> Sheet<'t> {
                 "names no client: give its DUID, its hardware address, or what its relay says".to_owned()
             );
         }
-        // The host would replace one that has these addresses.
+        // Otherwise the row would replace a host that has these addresses with one that has none.
         if host.fixed.is_empty()
             && let Some(title) = self.header.unread_with_addresses(record)
         {
@@ -183,7 +183,7 @@ impl<'t> Sheet<'t> {
         Ok(())
     }
 
-    /// Sees to it that the host has a name, and that no row before has the same.
+    /// Gives the host a name if it needs one, and checks that no earlier row has the same name.
     fn name(&mut self, host: &mut v1::Host) -> Result<(), String> {
         if let Some(name) = names::derived(host) {
             self.note(
@@ -214,20 +214,20 @@ fn trimmed(cell: &str) -> &str {
     cell.trim_matches(|c: char| c.is_whitespace() || matches!(c, '\u{feff}' | '\u{200b}' | '\u{1a}'))
 }
 
-/// What a cell says, without padding and the marks that have a spreadsheet keep it as text.
+/// The value of a cell, without padding and without the marks that make a spreadsheet treat it as text.
 fn value<'c>(key: &str, cell: &'c str) -> Option<&'c str> {
     let cell = trimmed(cell);
     let quoted =
         cell.strip_prefix('=').unwrap_or(cell).strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
     let text = quoted.filter(|inside| !inside.contains('"')).or(cell.strip_prefix('\'')).unwrap_or(cell);
-    // Where names stand, a word may be meant as it is.
+    // In a column of names, a word like `none` may be a real value.
     let takes_words = key.ends_with("name") || key.ends_with("_id") || key == "link" || key == "classes";
     let is_nothing = NOTHING.iter().any(|word| cell.eq_ignore_ascii_case(word))
         && !(takes_words && cell.starts_with(char::is_alphabetic));
     (!text.is_empty() && !is_nothing).then_some(text)
 }
 
-/// The warning about a DUID that no client has.
+/// A warning if the host's DUID does not look like one that a client would send.
 pub(super) fn odd_duid(host: &v1::Host) -> Option<String> {
     let duid = Duid::new(&host.duid).ok()?;
     if duid.looks_like_link_layer() {
@@ -238,7 +238,7 @@ pub(super) fn odd_duid(host: &v1::Host) -> Option<String> {
     duid.odd_form().map(|odd| format!("DUID `{duid}` {odd}"))
 }
 
-/// The row of a host in an export. No cell begins as a formula does.
+/// The row of a host in an export. Cells are escaped, so that a spreadsheet takes none for a formula.
 pub(super) fn cells(notation: &HostNotation, host: v1::Host) -> [String; COLUMNS.len()] {
     let values = notation.values(host);
     COLUMNS.map(|(key, _)| {

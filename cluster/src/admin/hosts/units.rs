@@ -10,7 +10,7 @@ const UNITS: [(&str, &str); 4] = [
     ("d", "d day days"),
 ];
 
-/// Words for forms of an identifier that are not read.
+/// Words for encodings of an identifier that are not supported.
 const OTHER_FORMS: [&str; 5] = ["base64", "base32", "binary", "octal", "encoded"];
 
 /// A cell as it would be written under a title without a remark.

@@ -12,11 +12,11 @@ use crate::admin::connect::{AdminError, StoreAccess};
 use crate::admin::view::{prefix_text, some};
 use crate::output;
 
-/// How long a command gives the frontends that are heard to acknowledge its change.
+/// How long a command waits for connected frontends to acknowledge its change.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// The pause between two looks.
+/// The pause between two queries to the store.
 const PAUSE: Duration = Duration::from_millis(100);
-/// The most waits that are told after a change.
+/// At most this many waits are printed after a change.
 const TOLD_MAX: usize = 20;
 
 /// One reservation that waits.
@@ -25,9 +25,9 @@ pub(in crate::admin) struct WaitView {
     reserved: String,
     /// `None`: the reservation ends.
     host: Option<String>,
-    /// The client that has the address, and keeps it meanwhile if it is the host.
+    /// The client that has the address. If it is the host, it keeps the address during the wait.
     holder_duid: Option<String>,
-    /// That client is the host for certain.
+    /// The holder is certainly the host.
     served: bool,
     /// `None`: until an operator acts.
     at_most_ms: Option<u64>,
@@ -125,8 +125,8 @@ pub(super) async fn all(access: &StoreAccess, stale: bool) -> Result<Vec<v1::Wai
     }
 }
 
-/// Those of these reservations that still wait once the frontends have had a moment. `None` if the store cannot be asked:
-/// the change was made, so that is no failure.
+/// The reservations in `among` that still wait after the frontends had a moment to acknowledge. `None` if the store
+/// cannot be asked; that is no failure, since the change was made.
 pub(in crate::admin) async fn after_change(
     access: &StoreAccess,
     mut among: Vec<v1::Prefix>,
@@ -157,7 +157,7 @@ pub(in crate::admin) async fn after_change(
     }
 }
 
-/// When a change takes effect.
+/// The text that says when a change takes effect.
 pub(in crate::admin) fn summary(waits: &[WaitView]) -> String {
     let mut lines: Vec<String> = waits.iter().take(TOLD_MAX).map(WaitView::line).collect();
     match waits.len() - lines.len() {

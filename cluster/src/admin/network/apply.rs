@@ -1,4 +1,4 @@
-//! Puts a file in force: has the store check it, tells what changes, and asks where clients would notice.
+//! Applies a network file: has the store check it, prints what changes, and asks first if clients would notice.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::config::{Checked, ConfigError, NetworkConfig, differences, in_place_o
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 
-/// Applies a file, after it has told what changes.
+/// Prints what a file changes, then applies it.
 pub(super) async fn apply(
     command: &AdminCommand,
     access: &StoreAccess,
@@ -49,7 +49,7 @@ pub(super) async fn apply(
         }
         request.network = Some(part);
         request.note = format!("{} (only {name})", request.note).trim_start().to_owned();
-        // The rest was copied from this version.
+        // Everything outside the part was copied from this version, so it must still be in force.
         if how.expected_version == 0 {
             request.expected_version = old.version;
         }
@@ -67,7 +67,7 @@ pub(super) async fn apply(
                 change.unserved = unserved::ask(access, &old, &new).await;
                 is_felt |= changes_server(&old, &new) || !change.unserved.is_empty();
             }
-            // The store has accepted it, and decides.
+            // The store has accepted the file, and its check is the one that counts.
             Err(error) => output::tell(format_args!("what changes cannot be told: {error}")),
         }
     }
@@ -87,7 +87,7 @@ pub(super) async fn apply(
         if !output::ask("Clients will notice this. Apply it?", &mut terminal, &mut std::io::stdin().lock()) {
             return Err(other("nothing was changed"));
         }
-        // The answer was about a change of this version.
+        // The operator agreed to a change of this version only.
         request.expected_version = in_force.map_or(0, |network| network.version);
     }
     request.dry_run = false;
@@ -117,7 +117,7 @@ fn changed_reservations(old: &[v1::Host], new: &[v1::Host]) -> Vec<v1::Prefix> {
     [only_in(old, new), only_in(new, old)].concat()
 }
 
-/// Whether clients of a logical server have to find it anew.
+/// Whether a relationship gets another server DUID, so that its clients have to find the server again.
 fn changes_server(old: &Network, new: &Network) -> bool {
     let duids: BTreeMap<_, _> = old.relationships.iter().map(|r| (&r.name, &r.server_duid)).collect();
     new.relationships.iter().any(|r| duids.get(&r.name).is_some_and(|duid| **duid != r.server_duid))

@@ -1,8 +1,8 @@
 //! `leasehold admin network`: puts a network file in force, and looks at what is and was in force.
 //!
-//! A change is checked by the store first, and told before it is made. If clients would lose their leases or their
-//! server, a person at a terminal is asked. Scripts are asked nothing. Going back to an earlier version is the same as
-//! applying a file with its text.
+//! The store checks a change first, and the command prints it before it is made. If clients would lose their leases or
+//! their server, a person at a terminal is asked. Scripts are asked nothing. Going back to an earlier version is the
+//! same as applying a file with its text.
 
 mod apply;
 mod only;

@@ -9,8 +9,8 @@ use leasehold_proto::options::enterprise_of;
 use leasehold_proto::v1;
 use leasehold_proto::words::did_you_mean;
 
-/// `old` with these of `new`: the relationship, its pools, and the links on which no other has a pool. Global options that
-/// change are written into these links. Neither network has the store's numbers.
+/// Returns `old` with these parts of `new`: the relationship, its pools, the links on which only it has pools, and
+/// added option definitions. Changed global options are written into those links. Neither network has store ids.
 pub(super) fn part(name: &str, old: &v1::Network, new: &v1::Network) -> Result<v1::Network, String> {
     if old.relationships.iter().chain(&new.relationships).all(|r| r.name != name) {
         let meant = did_you_mean(name, new.relationships.iter().map(|r| r.name.as_str()));
@@ -48,7 +48,7 @@ pub(super) fn part(name: &str, old: &v1::Network, new: &v1::Network) -> Result<v
     Ok(part)
 }
 
-/// By name: the relationship of each pool that is not of this one, and what the pool leases.
+/// The pools of all other relationships, by name: each with its relationship and what it leases.
 fn pools_of_others<'n>(
     network: &'n v1::Network,
     name: &str,
@@ -79,7 +79,7 @@ fn take<T: Clone>(
     items.extend(chosen);
 }
 
-/// The instances that a more specific place replaces together.
+/// Groups options by code and enterprise. A more specific scope replaces a group as a whole.
 fn by_code(options: Option<&v1::DhcpOptions>) -> BTreeMap<(u32, Option<u32>), Vec<v1::DhcpOption>> {
     let mut groups = BTreeMap::<_, Vec<_>>::new();
     for option in options.iter().flat_map(|all| &all.options) {

@@ -1,4 +1,4 @@
-//! Leases that a new network leaves to frontends of which none runs, as when their names are misspelt.
+//! Finds leases that no running frontend would serve under a new network, as when frontends' names are misspelt.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ pub(super) async fn ask(access: &StoreAccess, old: &Network, new: &Network) -> V
 }
 
 fn lines(old: &Network, new: &Network, sessions: &[v1::FrontendInfo], pools: &[v1::PoolInfo]) -> Vec<String> {
-    // The store sends such a frontend away, so it cannot be heard.
+    // The store rejects a frontend that the network in force leaves out, so it may be running without being heard.
     let before = old.to_wire();
     let is_left_out = |name: &String| {
         !before.relationships.iter().any(|r| r.primary == *name || r.secondary == *name)
@@ -39,7 +39,7 @@ fn lines(old: &Network, new: &Network, sessions: &[v1::FrontendInfo], pools: &[v
         if frontends.iter().any(|name| running.contains(name)) {
             return None;
         }
-        // By their addresses, since pools may have other names now.
+        // Pools are matched by their addresses, since their names may have changed.
         let heirs: Vec<_> = new.pools.iter().filter(|pool| has_pool(&pool.name)).collect();
         let before =
             old.pools.iter().filter(|old| heirs.iter().any(|new| new.geometry.overlaps(&old.geometry)));

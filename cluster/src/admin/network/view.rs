@@ -15,7 +15,7 @@ use crate::output::harmless;
 pub(super) struct AppliedView {
     pub(super) version: u64,
     pub(super) dry_run: bool,
-    /// The pools in force before of which clients notice the change.
+    /// The pools in force until now whose clients will notice the change.
     pub(super) changes: Vec<PoolChangeView>,
     /// What changes, a line each. `None` if nothing was in force before.
     pub(super) differences: Option<Vec<String>>,
@@ -88,7 +88,7 @@ pub(super) fn applied(view: &AppliedView) -> String {
     std::iter::once(accepted).chain(changes(view)).collect::<Vec<_>>().join("\n")
 }
 
-/// The most differences that are told when a network is applied. `network diff` prints them all.
+/// At most this many differences are printed when a network is applied. `network diff` prints them all.
 const DIFFERENCES_MAX: usize = 50;
 
 /// What changes in the network, and what becomes of leases.
@@ -128,7 +128,7 @@ pub(super) fn versions(versions: &[v1::NetworkVersionInfo]) -> String {
     text(&rows)
 }
 
-/// A line for each pool of which clients notice something.
+/// A line for each pool whose clients will notice the change.
 fn pool_changes(view: &AppliedView) -> impl Iterator<Item = String> {
     view.changes.iter().map(|change| {
         let run_out = format!(

@@ -26,8 +26,8 @@ use leasehold_proto::words::{BindingKey, PoolId};
 use smallvec::SmallVec;
 use std::cell::{Cell, OnceCell};
 
-/// At most this many leases without a record are asked about for one message (R7). Why two: an honest client has an
-/// address and a prefix.
+/// For one message, the store is asked about at most this many leases without a record (R7). Why two: an honest client
+/// has an address and a prefix.
 const CLAIMS_PER_MESSAGE: u8 = 2;
 
 /// A message that is to be answered, with what is known of its sender. The relationship is not chosen yet.
@@ -51,8 +51,8 @@ impl<S: ReplySink> Desk<'_, S> {
         let Claimed { at, key, cause, went_unanswered } = claimed;
         let mut outcome = self.reply(at, sender, admitted, cause, occasion);
         let is_kept = match (outcome, sender.message.client_id) {
-            // The message was parked for the same before. The caller parks it again with its first arrival time, so
-            // that it does not wait longer in all.
+            // The message was parked for this reason before. The caller parks it again with its first arrival time, so
+            // that its total wait does not grow.
             (Err(Discard::AdoptionPending), _) if occasion == Occasion::AskedAnew => true,
             (Err(Discard::UnrecordedLease), _) if occasion == Occasion::AskedAnew => {
                 !self.leases.has_read_what_it_missed()
@@ -66,7 +66,7 @@ impl<S: ReplySink> Desk<'_, S> {
                 }
                 is_parked
             }
-            // The store may answer again before the client would send the message once more.
+            // The store may be back before the client retransmits.
             (Err(Discard::UnrecordedLease), Some(duid))
                 if matches!(occasion, Occasion::Arrived | Occasion::CaughtUp { .. })
                     && !self.leases.has_read_what_it_missed() =>
@@ -83,7 +83,7 @@ impl<S: ReplySink> Desk<'_, S> {
         if is_kept {
             return Ok(Handled::Parked);
         }
-        // If there is no room to park it, the client is told what can be said now.
+        // If there is no room to park the message, it is answered with what is known now.
         match outcome {
             Err(Discard::AdoptionPending) => {
                 outcome = self.reply(at, sender, admitted, cause, Occasion::Undecided);
@@ -185,7 +185,7 @@ impl<S: ReplySink> Desk<'_, S> {
         }
         self.replies.commit(to);
         let refuses = match message.kind {
-            // A client that is offered less than it wants solicits on.
+            // A client that is offered less than it wants keeps soliciting.
             MessageKind::Solicit => !plan.ias.iter().all(IaAnswer::has_live),
             MessageKind::Request => plan.gives_nothing(),
             _ => plan.is_to_ask_soon,
@@ -193,9 +193,9 @@ impl<S: ReplySink> Desk<'_, S> {
         Ok(Handled::Answered { message_type: plan.message_type, cause, refuses })
     }
 
-    /// Asks the other relationships of this frontend on the link when the one that serves the client first has too
-    /// little for it. Returns the plan that serves most IAs, if these are more than `most`. Errors: there is nothing
-    /// now, but one of them may have something soon.
+    /// Tries this frontend's other relationships on the link, when the client's first one has too few leases for it.
+    /// Returns the plan that serves the most IAs, if it serves more than `most`. Errors: there is no lease now, but one
+    /// of the relationships may have one soon.
     #[cold]
     fn ask_others<'a, 'm>(
         &mut self,
@@ -272,8 +272,8 @@ impl<S: ReplySink> Desk<'_, S> {
     }
 }
 
-/// Whether a server of the link of which this frontend is no partner has pools for this client, and is still to join in
-/// (`turn`). A client that is told that there is nothing may give up before.
+/// Whether a relationship on the link that does not include this frontend has pools for this client, and has not had
+/// its turn yet (`turn`). A client that is refused now may give up before then.
 #[cold]
 fn may_be_served_elsewhere(at: LinkAndServer<'_>, question: Question<'_, '_>) -> bool {
     let Question { sender: Sender { message, .. }, admitted, .. } = question;

@@ -99,7 +99,7 @@ impl Audience {
     }
 }
 
-/// The lifetimes that a host and its classes ask for. For each lifetime, the first that sets it counts.
+/// The lifetimes that a host and its classes ask for. For each lifetime, the first one that sets it wins.
 pub(super) fn lifetimes_of(network: &Network, Admitted { host, classes, .. }: &Admitted) -> LifetimeWish {
     let mut wish = host.as_ref().map(|host| host.settings().lifetimes).unwrap_or_default();
     for class in classes.iter().map(|at| &network.classes[*at].lifetimes) {

@@ -65,7 +65,7 @@ pub(super) struct Context<'a, 'm> {
     pub(super) extra: OnceCell<Option<Arc<LeaseExtra>>>,
     /// The same for a client that accepts Reconfigure and has its key.
     pub(super) extra_noted: OnceCell<Option<Arc<LeaseExtra>>>,
-    /// Whether the client names a lease out of a pool of this frontend. Found when it is first needed.
+    /// Whether the client names a lease from a pool of this frontend. Computed on first use.
     pub(super) names_ours: OnceCell<bool>,
     /// How many leases without a record the store may still be asked about for this message (R7). `None`: it has been
     /// decided who has them, and nothing more is asked.
@@ -73,7 +73,7 @@ pub(super) struct Context<'a, 'm> {
     /// Why an earlier IA of this message found no lease, for addresses and for prefixes. Later IAs of the same kind
     /// need not search again.
     pub(super) nothing_left: [Cell<Option<NoLease>>; 2],
-    /// If the store may grant a range of a pool presently, the client waits for it.
+    /// Whether the message may wait for a range that the store may grant soon.
     pub(super) may_wait: bool,
     /// The message was parked for a while. Its client may have sent others since.
     pub(super) was_parked: bool,
@@ -119,7 +119,7 @@ impl<'a> Context<'a, '_> {
     }
 
     /// R7: whether the store may be asked about one more lease. `is_on_record`: the IA is known to have had it. Anybody
-    /// can claim others, so these are counted.
+    /// can claim a lease that is not on record, so only those claims count against the limit.
     pub(super) fn may_ask(&self, is_on_record: bool) -> bool {
         let Some(left) = self.claims_left.get() else { return false };
         if !is_on_record {
@@ -163,9 +163,9 @@ impl<'a> Context<'a, '_> {
     /// Whether this frontend answers for a lease on record that its client names. It does for those of its
     /// relationships, and for those whose pool was removed.
     ///
-    /// Its pool, or the heir of a removed one, may belong to other frontends now. Then the client turns to those at T2,
-    /// and keeps its lease. If it also has leases here, it is to get another one here: a client can have only one
-    /// server.
+    /// The lease's pool, or the heir of a removed pool, may belong to other frontends now. Then the client rebinds to
+    /// them at T2, and keeps its lease. If the client also names leases of this frontend, it gets a replacement here: a
+    /// client can have only one server.
     pub(super) fn answers_for_named(&self, lease: &Known) -> bool {
         let is_ours = |pool: &Pool| self.topology.mine_of_pool(pool.id).is_some();
         let pool_of = |prefix| self.topology.pool_of(prefix).filter(|pool| pool.link == self.link.id);

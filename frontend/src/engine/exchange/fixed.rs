@@ -1,5 +1,5 @@
-//! The IAs of a host that get its fixed leases. Its other IAs are served from pools, and so is the host as long as its
-//! reservations wait.
+//! Answers the IAs in which a host gets its fixed leases. Pools serve its other IAs, and all of its IAs while its
+//! reservations wait to begin.
 
 use super::context::{Context, Prefixes, all_named, names};
 use super::giving::{extended, known_leases, leave_alone};
@@ -53,7 +53,7 @@ fn answer_host(
     for prefix in share_of(cx, host, ia) {
         let mut given = leases.offer_fixed(cx.now, ia_ref, host, prefix, cx.lifetimes);
         if let (Ok(offered), Giving::Promise) = (given, giving) {
-            // A client that comes from a lease of a pool keeps its key for Reconfigure.
+            // A client that moves from a pool lease to a fixed one keeps its Reconfigure key.
             let held = listed.first().filter(|_| !listed.contains(&prefix)).unwrap_or(&prefix);
             let may_have_key = cx.link.reconfigure && (!renews || leases.is_extra_of(ia_ref, *held));
             let extra = if may_have_key { cx.extra_of_held(leases, *held) } else { cx.extra() };
@@ -66,10 +66,10 @@ fn answer_host(
             {
                 is_claimed = true;
             }
-            // The store is only slow. A lease of a pool would have to be taken back soon.
+            // The store is connected, only slow. A pool lease given now would soon have to be withdrawn.
             Err(NoFixed::Unclaimed) if leases.is_connected() => silence = Some(Discard::UnrecordedLease),
             Err(NoFixed::NotNow) => silence = Some(Discard::AutonomyEnded),
-            // A frontend that knows more may have given it.
+            // A frontend with newer knowledge may have given the client this lease.
             Err(_) if listed.contains(&prefix) && giving == Giving::Promise && !is_up_to_date(leases) => {
                 silence = Some(Discard::UnrecordedLease);
             }
@@ -92,15 +92,15 @@ fn answer_host(
         }
         let is_known = |prefix: &Prefix| is_up_to_date(leases) || leases.has_record_of(ia_ref, *prefix);
         let others = listed.into_iter().filter(|prefix| !host.fixed.contains(prefix));
-        // A Rebind does not say that this server gave them (SV-344).
+        // A Rebind may list leases of another server, which must not be withdrawn (SV-344).
         let others = others.filter(|prefix| !rebinds || !is_others(cx, leases, *prefix));
         others.filter(is_known).for_each(|prefix| answer.withdraw(prefix));
     }
     Some(answer)
 }
 
-/// Whether the IA got a lease of a pool a moment ago. The message may then be a late copy of the one that this lease answered,
-/// and does not show what the client uses.
+/// Whether the IA got a pool lease a moment ago. The message may then be a late copy of the one that was answered with
+/// that lease, and does not show what the client uses.
 fn has_fresh_lease(cx: &Context<'_, '_>, leases: &Leases, ia: &Ia<'_>) -> bool {
     let Some(now) = leases.cluster_time_at_most(cx.now) else { return true };
     let known = known_leases(leases, cx.ia_ref(ia));
@@ -112,8 +112,8 @@ pub(super) fn is_up_to_date(leases: &Leases) -> bool {
     leases.has_read_what_it_missed() && leases.knows_reservations()
 }
 
-/// Which of a host's leases go into this IA. Each stays in the IA that names it. The others go to the IAs that have none
-/// yet, one each, and the rest to the first IA.
+/// Which of a host's fixed leases go into this IA. A lease stays in the IA that names it. The other leases go to the
+/// IAs that have none yet, one each; any that are left go to the first IA.
 fn share_of(cx: &Context<'_, '_>, host: &Host, ia: &Ia<'_>) -> Prefixes {
     let ias = || cx.message.ias_of(ia.kind);
     let fixed = host.fixed.iter().copied().filter(|prefix| {
@@ -131,8 +131,8 @@ fn share_of(cx: &Context<'_, '_>, host: &Host, ia: &Ia<'_>) -> Prefixes {
         .collect()
 }
 
-/// The pools in which the fixed leases of a host lie, of whichever relationship they are. If a message has no IA of their
-/// kind, those count that are open to this client.
+/// The pools, of any relationship, that contain the fixed leases in this answer. If the answer has no IA of a lease's
+/// kind, the lease counts if its reservation has begun for this client.
 pub(super) fn pools<'a>(
     cx: &'a Context<'_, '_>,
     leases: &'a Leases,

@@ -68,7 +68,7 @@ impl ReplyTerms {
     /// Whether all promised leases still belong to the client. The store may have refused one.
     pub(super) fn stands(&self, leases: &Leases) -> bool {
         self.promised.iter().all(|prefix| {
-            // The store refuses no fixed lease.
+            // The store never refuses a fixed lease.
             leases.is_reserved(*prefix)
                 || leases.holder_of(*prefix).is_some_and(|(binding, state)| {
                     state == LeaseState::Active && binding.duid.as_bytes() == self.client.as_slice()

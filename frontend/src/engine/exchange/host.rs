@@ -1,4 +1,4 @@
-//! Which host a client is, and the name that it is told.
+//! Finds which host a client is, and builds its Client FQDN option.
 //!
 //! If several relays say something of the client, the relay nearest to it counts. Source: RFC 9915 §11, RFC 6939, RFC
 //! 4291 appendix A, RFC 4704.
@@ -14,8 +14,8 @@ use leasehold_proto::options::encode_name;
 use smallvec::SmallVec;
 use std::sync::Arc;
 
-/// The flags of the Client FQDN option: the server is to update the AAAA record; it has overridden that wish; it updates
-/// nothing.
+/// The flags of the Client FQDN option. S: the server is to update the AAAA record. O: the server has overridden the
+/// client's S. N: the server updates nothing.
 const FLAG_S: u8 = 1;
 const FLAG_O: u8 = 2;
 const FLAG_N: u8 = 4;
@@ -55,7 +55,7 @@ pub(super) fn find(
 type LinkLayer = SmallVec<[u8; 32]>;
 
 fn link_layer(kind: [u8; 2], address: &[u8]) -> LinkLayer {
-    // Some call Ethernet "IEEE 802".
+    // Some senders report Ethernet (1) as "IEEE 802" (6).
     let kind = if kind == [0, 6] { [0, 1] } else { kind };
     kind.iter().chain(address).copied().collect()
 }

@@ -16,7 +16,7 @@ struct Entry {
     audience: Audience,
     /// A part of each prefix stays with the delegating side.
     excludes: bool,
-    /// Nobody gets a new lease of it.
+    /// The pool gives no new leases.
     renew_only: bool,
 }
 
@@ -77,8 +77,8 @@ impl<'a> OpenPools<'a> {
         entry.audience.includes(self.classes) && (self.with_excluding || !entry.excludes)
     }
 
-    /// Whether the client is to get another lease in place of one of this pool: the pool is one of this server's, and
-    /// for others.
+    /// Whether a lease from this pool is to be replaced: the pool belongs to this server, but is not open to the
+    /// client.
     pub(super) fn shut_out(self, pool: PoolId) -> bool {
         let mut all = [IaKind::Na, IaKind::Pd].into_iter().flat_map(|kind| self.all(kind));
         all.any(|entry| entry.id == pool && !self.admits(entry))

@@ -3,8 +3,8 @@
 //! - It is on record for that client, who may extend it (R5).
 //! - It is certainly not the client's, and is withdrawn with lifetimes 0 (SV-332).
 //! - Only another server could know, so it is left alone (SV-344).
-//! - Nobody has a record of it, but somebody can have promised it (R7). That one is asked; if it is gone, the store is
-//!   asked to adopt the lease.
+//! - Nobody has a record of it, but a frontend may have promised it (R7). That frontend is asked; if it is gone, the
+//!   store is asked to adopt the lease.
 //!
 //! Source: RFC 9915 §18.3.4, §18.3.5.
 
@@ -28,10 +28,10 @@ pub(super) enum ListedLease {
     /// Certainly nobody's: it lies in an own range of which this frontend knows all leases. It may be given to the
     /// client, else it is withdrawn.
     Unclaimed,
-    /// Nobody's on record, but a session that is not heard may have promised it from its range (R7). Or it is this
-    /// IA's, with a record that has expired.
+    /// No holder is on record, but a session that is not heard may have promised it from its range (R7). Or this IA has
+    /// a record of it that has expired.
     Adoptable,
-    /// Nobody's on record. Whoever can have promised it can be asked (R7).
+    /// No holder is on record. Whoever may have promised it can be asked (R7).
     Inquirable,
     /// It fits the link but is in no pool of this service.
     InNoPool,
@@ -87,7 +87,7 @@ pub(super) fn judge(
                 ListedLease::NotTheirs
             }
             Some(_) => OTHERS,
-            // While cut off, this frontend may not know yet that a pool has grown, or of a reservation.
+            // While cut off, this frontend may have missed that a pool has grown, or that a reservation was made.
             None if !is_up_to_date(leases) => ListedLease::Doubtful(Discard::UnrecordedLease),
             None => ListedLease::InNoPool,
         };
@@ -115,7 +115,7 @@ pub(super) fn judge(
     }
 }
 
-/// Judges a reserved lease that this IA is not given as a fixed one (R10).
+/// Judges a listed lease that is reserved, but is not given to this IA as a fixed lease (R10).
 fn reserved(
     cx: &Context<'_, '_>,
     leases: &Leases,
@@ -160,9 +160,9 @@ fn unrecorded(cx: &Context<'_, '_>, leases: &Leases, ia: IaRef<'_>, prefix: Pref
         Owner::Partner(_) | Owner::Closed if is_autonomous && leases.holder_of(prefix).is_none() => {
             ListedLease::Adoptable
         }
-        // The client had it, and it has become free since. Who owned the range may have given it to this client again,
-        // or to another, and cannot be asked. The client gets another one beside it, and not silence for as long as the
-        // range is closed.
+        // The client had the lease, and it has become free since. The range's owner may have given it to this client
+        // again, or to another, and cannot be asked. The client gets a second lease; otherwise it would get no answer
+        // for as long as the range is closed.
         owner @ (Owner::Partner(_) | Owner::Closed) if is_autonomous && leases.has_record_of(ia, prefix) => {
             // A partner that is only cut off answers the first Renew, and the client would have two leases.
             let is_first = cx.message.kind == MessageKind::Renew && cx.message.elapsed_ms() == 0;

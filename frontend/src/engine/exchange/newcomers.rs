@@ -1,17 +1,17 @@
-//! Partners that became partners a moment ago, and may not have read so yet.
+//! Partners that joined a relationship a moment ago, and may not have read the new configuration yet.
 //!
-//! Frontends read a new configuration some milliseconds apart. Until the new partner has read it, it drops the messages
-//! that are left to it, and a client sends a Renew or Rebind again only after ten seconds. So for a while, these wait
-//! for a sign that the new partner answers.
+//! Frontends read a new configuration some milliseconds apart. Until the new partner has read it, the partner drops the
+//! messages that are left to it, and a client retransmits a Renew or Rebind only after ten seconds. So for a while,
+//! this frontend parks those messages until it sees a sign that the new partner answers.
 //!
-//! Owns since when each relationship has its partner, for as long as that matters.
+//! Owns the time at which each relationship got its partner, for as long as the partner is new.
 
 use super::pools::Topology;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::words::{FrontendId, RelationshipId};
 use std::time::Duration;
 
-/// Why two seconds: a frontend that does not read for longer counts as not live.
+/// How long a partner is new. Why two seconds: a frontend that reads nothing for longer counts as not live.
 const NEW_FOR: Duration = Duration::from_secs(2);
 
 /// The relationships whose partner is new, and since when.

@@ -1,14 +1,14 @@
-//! Which clients solicited while this frontend and its partner could not hear of each other.
+//! Remembers which clients solicited while this frontend and its partner were out of touch.
 //!
 //! The store tells each partner what the other one does. While one of them is cut off from the store, only clients show
-//! that both serve: a client that solicits then, and requests an address of the partner, has that address from the
-//! partner, which must be alive. So must it be if a Request for its address comes some seconds later, even if the
-//! Solicit was not heard here. The Request is left to the partner for some seconds, so that the client is not given two
-//! leases. A client that solicited before the partner was lost is answered at once. If a client solicits again after its
-//! Request was left, the partner has its lease and gets a head start.
+//! that both serve. If a client solicits in that time and then requests an address from the partner's ranges, the
+//! partner offered it and must be alive. The same holds if that Request comes some seconds after contact was lost, even
+//! if the Solicit was not heard here. The Request is left to the partner for some seconds, so that the client is not
+//! given two leases. A client that solicited before contact was lost is answered at once. If a client solicits again
+//! after its Request was left to the partner, the partner has its lease and gets a head start.
 //!
-//! Owns these clients, by a hash. Does not know who is cut off. Bound: two generations of [`CLIENTS_MAX`] clients for
-//! each relationship; beyond it, the oldest are forgotten and answered at once.
+//! Owns the set of these clients, by hash. Does not know who is cut off. Bound: two generations of [`CLIENTS_MAX`]
+//! clients for each relationship; beyond that, the oldest are forgotten and answered at once.
 
 use hashbrown::HashMap;
 use leasehold_proto::time::LocalTime;
@@ -19,7 +19,7 @@ use std::time::Duration;
 /// How long Requests of one client are left to the partner. Why five seconds: the client sends the first copies after
 /// one and three seconds, and the next one after seven.
 const LEFT_FOR: Duration = Duration::from_secs(5);
-/// A client requests an address this soon after it was offered. Some wait a second for better offers.
+/// A client sends its Request within this time after the Advertise. Some wait a second for better offers.
 const REQUESTED_WITHIN: Duration = Duration::from_secs(3);
 const CLIENTS_MAX: usize = 16_384;
 
@@ -27,7 +27,7 @@ const CLIENTS_MAX: usize = 16_384;
 #[derive(Debug, Default)]
 pub(super) struct OffersApart(BTreeMap<RelationshipId, Clients>);
 
-/// The clients of one relationship: those heard of late, and those before. Each has the time of its first Request.
+/// The clients of one relationship in two generations; `late` is the newer. Each has the time of its first Request.
 #[derive(Debug, Default)]
 struct Clients {
     late: HashMap<u64, Option<LocalTime>>,
@@ -37,7 +37,7 @@ struct Clients {
 }
 
 impl OffersApart {
-    /// The partners of a relationship hear of each other.
+    /// Forgets the clients of a relationship whose partners are in touch again, unless a Request may still be parked.
     pub(super) fn forget(&mut self, now: LocalTime, relationship: RelationshipId) {
         if self.0.get(&relationship).is_some_and(|clients| now >= clients.parked_until) {
             self.0.remove(&relationship);
@@ -53,12 +53,12 @@ impl OffersApart {
         known.is_some_and(Option::is_some)
     }
 
-    /// A client solicits while the partners do not hear of each other.
+    /// Notes that a client solicits while the partners are out of touch.
     pub(super) fn solicits(&mut self, relationship: RelationshipId, client: u64) {
         self.0.entry(relationship).or_default().add(client, None);
     }
 
-    /// Whether a client's Request for an address of the partner is left to the partner. `since`: when they were parted.
+    /// Whether a Request for an address of the partner is left to the partner. `since`: when the two lost touch.
     pub(super) fn leaves(
         &mut self,
         now: LocalTime,

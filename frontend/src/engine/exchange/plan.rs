@@ -17,8 +17,8 @@ use smallvec::SmallVec;
 /// have no prefix. Even if a million such clients asked once a minute, their answers would be a small part of what a
 /// frontend can give.
 const SOON: Lifetime = Lifetime::from_wire(60);
-/// Upper limit of T1 when a prefix replaces one of another length at the same address. Dhcpcd 9 takes the two for one, and has
-/// neither until it renews.
+/// Upper limit of T1 when a prefix replaces one of another length at the same address. Dhcpcd 9 confuses the two
+/// prefixes, and has neither until it renews.
 const AFTER_RESIZE: Lifetime = Lifetime::from_wire(5);
 
 /// Upper limit of T1 for a client with an IA for which the pools have nothing left. Why half an hour: the operator may
@@ -208,8 +208,8 @@ impl Plan {
         !self.ias.is_empty() && !self.ias.iter().any(IaAnswer::has_live)
     }
 
-    /// Errors: one IA has to wait for the store. Then the whole message waits, since the client would take an IA that is
-    /// missing from the answer for refused.
+    /// Errors: one IA has to wait for the store. Then the whole message waits, since the client would treat an IA that
+    /// is missing from the answer as refused.
     pub(super) fn wait_for_store(&self) -> Result<(), Discard> {
         let waits = self.ias.iter().any(|ia| ia.outcome == IaOutcome::LeftAlone(Discard::AdoptionPending));
         if waits { Err(Discard::AdoptionPending) } else { Ok(()) }
@@ -283,7 +283,7 @@ impl Plan {
         Ok(())
     }
 
-    /// At a renewal, has the client drop leases that run out and would end before it has to come back for others
+    /// At a renewal, withdraws leases that run out and would end before the client has to renew its other leases
     /// (PD-14). Why: when one lease ends, systemd-networkd gives up all others too, and odhcp6c does so when one is
     /// past its T1.
     pub(super) fn withdraw_what_ends(&mut self) {
@@ -291,8 +291,8 @@ impl Plan {
             return;
         }
         let Some((_, t2)) = self.earliest_timers() else { return };
-        // Where the successor is still to come, the client keeps what it has, and asks again soon. If there is none, the
-        // client comes again before the lease ends (`timers`), and there may be one by then.
+        // If a successor is expected, the client keeps its lease and asks again soon. If none is expected, the client
+        // renews before the lease ends (`timers`), and there may be a successor by then.
         for ia in self.ias.iter_mut().filter(|ia| ia.outcome != IaOutcome::NotNow) {
             let has_successor = ia.has_extended();
             let until = if has_successor { t2 } else { NEARLY_OVER.min(t2) };

@@ -54,7 +54,7 @@ pub(super) fn is_others(cx: &Context<'_, '_>, leases: &Leases, prefix: Prefix) -
         && !leases.is_reserved(prefix)
 }
 
-/// Whether an IA of a host is left to the other servers of the link, as that of any client would be. `listed`: what it names.
+/// Whether a host's IA is left to the link's other servers, as any client's would be. `listed`: the leases in the IA.
 pub(super) fn is_left_to_others(cx: &Context<'_, '_>, leases: &Leases, listed: &[Prefix]) -> bool {
     cx.link.other_servers
         && if listed.is_empty() {

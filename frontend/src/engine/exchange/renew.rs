@@ -44,7 +44,7 @@ pub(super) fn extend_all(
     let mut plan = Plan::reply();
     plan.ias.extend(cx.message.ias.iter().map(|ia| extend_ia(cx, leases, ia, policy)));
     plan.wait_for_store()?;
-    // Dhcpcd takes the first Reply, and forgets an IA that it lacks.
+    // Dhcpcd takes the first Reply, and forgets any IA that is missing from it.
     if plan.ias.iter().any(|ia| ia.outcome == IaOutcome::LeftAlone(Discard::UnrecordedLease)) {
         defer_to_partner(cx, leases)?;
     }
@@ -192,7 +192,7 @@ fn moved(
     ia: &Ia<'_>,
     (known, listed): (&[Known], &Prefixes),
 ) -> Option<IaAnswer> {
-    // The pool may belong to another server of this frontend now, and the client comes to the former one.
+    // The pool may have moved to another logical server of this frontend, while the client still addresses the old one.
     let is_its = |lease: &Known| {
         let is_listed = lease.state == LeaseState::Active && listed.contains(&lease.prefix);
         is_held(cx, lease) || is_listed && cx.answers_for_named(lease) && !cx.is_off_link(lease.prefix)

@@ -21,7 +21,7 @@ use std::ops::RangeInclusive;
 /// Plans the answer to a Request. Each IA is answered independently of the others (PD-12).
 pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, Discard> {
     let mut plan = Plan::reply();
-    // In a Solicit the address is only a hint. Dhcpcd would repeat a Solicit that got NotOnLink for ever.
+    // In a Solicit the address is only a hint. After NotOnLink, dhcpcd would repeat its Solicit for ever.
     let is_asked = cx.message.kind == MessageKind::Request;
     let is_off_link = |ia: &Ia<'_>| is_asked && names(ia).any(|prefix| cx.is_off_link(prefix));
     if !leases.has_read_what_it_missed() && cx.message.ias.iter().any(is_off_link) {
@@ -150,8 +150,8 @@ impl Holdings {
             self.wished.push(Wished { length: named.len_bits(), only: length.map(|_| named) });
         }
         if length.is_none() && self.wished.is_empty() {
-            // The client got prefixes of several lengths one after the other. It keeps those as long as the one that
-            // is valid longest; its next Renew shows that it does not use the rest.
+            // The client got prefixes of several lengths one after the other. It keeps those that have the same length
+            // as the one that is valid longest; its next Renew shows that it does not use the rest.
             let kept = known.iter().filter(|lease| self.kept.contains(&lease.prefix));
             if let Some(last) = kept.max_by_key(|lease| lease.valid_until) {
                 keep_length(&mut self.kept, last.prefix.len_bits());
@@ -166,8 +166,8 @@ impl Holdings {
         self.kept = kept;
     }
 
-    /// Adds the length that the client asks for and then the next shorter ones, until the client has a prefix that is
-    /// at least as close to what it asks for (RFC 8168 §3.2). Its prefix may be from a pool that gives no new ones.
+    /// Wishes for the hinted length and then for each shorter one, up to the first that is no closer to the hint than a
+    /// prefix that the client has (RFC 8168 §3.2). That prefix may be from a pool that gives no new ones.
     fn wish_lengths(
         &mut self,
         cx: &Context<'_, '_>,

@@ -23,8 +23,8 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
         return Ok(plan);
     }
     let mut plan = Plan::advertise();
-    // What earlier IAs of this message are offered. No other IA may get it (SV-212). It is not recorded, so the limits
-    // have to count here how much of it is new.
+    // The leases offered to earlier IAs of this message. No other IA may get them (SV-212). Offers are not recorded, so
+    // the new ones among them are counted here for the limits.
     let mut offered = Prefixes::new();
     let mut new = 0;
     for ia in &cx.message.ias {
@@ -53,8 +53,8 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
     Ok(plan)
 }
 
-/// Whether a Solicit may be answered with leases. While this frontend is cut off from the store, its partner answers
-/// the same clients, and each would have two leases. Of two Advertises a client chooses one.
+/// Whether a Solicit may be answered with Rapid Commit. While this frontend is cut off from the store, its partner
+/// answers the same clients, and each client would get two leases. Of two Advertises a client chooses one.
 fn commits_at_once(cx: &Context<'_, '_>, leases: &Leases) -> bool {
     leases.is_connected()
         || cx.relationship.answering == Answering::Any

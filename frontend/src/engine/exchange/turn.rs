@@ -72,7 +72,7 @@ pub(super) fn choose_server(
     }
     let count = topology.relationships_on(link);
     if message.kind == MessageKind::Rebind && count > 1 {
-        // Leases from another link do not count: the server of the client here withdraws them.
+        // Leases from another link do not count: the client's server on this link withdraws them.
         let is_here = |pool: &&Pool| pool.link == topology.link(link).id;
         // Nor do reserved ones, which any server may have given.
         let named = message.ias.iter().flat_map(names).filter(|prefix| !is_reserved(*prefix));
@@ -173,7 +173,7 @@ pub(in crate::engine) struct Turn<'a> {
     pub(in crate::engine) bucket: u8,
     /// For a Request: which partner offered the requested address, if that is known.
     pub(in crate::engine) offered: Option<OfferedBy>,
-    /// The partner made that offer after it was last heard of. So it serves, whatever the store says.
+    /// The partner made the offer after contact with it was lost. So it serves, whatever the store says.
     pub(in crate::engine) offered_apart: bool,
     /// The client's Elapsed Time, in milliseconds.
     pub(in crate::engine) elapsed_ms: u32,

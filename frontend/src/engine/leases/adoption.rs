@@ -167,7 +167,7 @@ impl Leases {
         if !may_ask || self.is_reserved(prefix) || !self.is_autonomous(now, pool.id) {
             return None;
         }
-        // What the store was asked for just now is not on record yet.
+        // Adoptions that the store has not answered yet are not on record, but count against the limits.
         let asked_for = self.adoptions.claimed_by(ia.link, ia.duid).count();
         let limit_correction = LimitCorrection {
             besides: u32::try_from(asked_for).unwrap_or(u32::MAX),

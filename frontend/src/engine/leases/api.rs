@@ -64,7 +64,7 @@ pub struct Wanted<'a> {
     pub by_length: bool,
     /// The address or prefix that the client would like to have.
     pub hint: Option<Prefix>,
-    /// What other IAs of the message are offered. It is not on record.
+    /// The leases offered to other IAs of the message. They are not on record.
     pub offered: &'a [Prefix],
     /// The lifetimes that the client's classes ask for.
     pub lifetimes: LifetimeWish,
@@ -76,7 +76,7 @@ pub struct Wanted<'a> {
     pub relay: Option<u128>,
     /// Corrections when the limits on leases are checked.
     pub limit_correction: LimitCorrection,
-    /// If the store may grant a range of one pool presently, no lease is taken from the pools after it
+    /// If the store may soon grant a range of one pool, no lease is taken from the pools after it
     /// ([`Leases::awaited_ranges`](super::Leases::awaited_ranges)).
     pub may_wait: bool,
     /// All IAs of the message. The client uses the leases of these IAs, whether it has renewed them or not (SEC-02).

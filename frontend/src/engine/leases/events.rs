@@ -95,7 +95,7 @@ impl Leases {
     pub(super) fn take_range(&mut self, now: LocalTime, range: &RangeRecord, news: &mut Vec<News>) {
         if self.ranges.take(now, range, self.session.epoch(), self.is_loaded()) {
             self.take_registered_places(range.range);
-            // One entry may grant dozens. Those who wait for a range are looked at once.
+            // One log entry may grant dozens of ranges. Messages that wait for a range are checked only once.
             let granted = News::RangeGranted(range.range.pool);
             if news.last() != Some(&granted) {
                 news.push(granted);

@@ -1,6 +1,6 @@
-//! Leases whose pool was taken out or cut, while another pool of this frontend offers their addresses now. They belong
-//! to that pool, its heir, and are extended as before (PD-14). The store decides the same by itself, so nothing is
-//! told.
+//! Leases whose pool was removed or cut, and whose addresses another pool of this frontend offers now. They move to
+//! that pool, the heir, and are extended as before (PD-14). The store makes the same decision by itself, so no update
+//! is sent.
 
 use super::Leases;
 use super::records::Record;
@@ -14,10 +14,10 @@ impl Leases {
         self.network.pools().map(|p| (p.id, (p.relationship, p.geometry.last_slot()))).collect()
     }
 
-    /// Other pools are in force now: finds the heirs of all leases that need one. `before`: the pools until now.
+    /// The pools have changed: finds the heirs of all leases that need one. `before`: the pools until now.
     ///
-    /// What is known of a lease counts only if its pool was one of these. Otherwise the store may have told others what
-    /// became of it, and tells this frontend anew what is left.
+    /// A record is trusted only if its pool is in `before`. Otherwise this frontend may have missed changes to the
+    /// lease, and the store sends it again if it still exists.
     pub(super) fn find_heirs(&mut self, before: &BTreeMap<PoolId, (RelationshipId, u64)>) {
         for at in 0..self.records.end() {
             let Some((pool, is_told)) = self.records.get(at).map(|r| (r.pool(), r.is_told())) else {
@@ -37,7 +37,7 @@ impl Leases {
         }
     }
 
-    /// The lease has gone over to another logical server, of which its client has no key.
+    /// Drops the Reconfigure key: the lease has moved to another logical server, for which its client has no key.
     fn forget_key(&mut self, at: u32) {
         let extra = self.records.get(at).and_then(Record::extra).filter(|extra| extra.reconfigure);
         if let Some(extra) = extra.map(|extra| Arc::new(extra.without_key())) {
@@ -45,7 +45,7 @@ impl Leases {
         }
     }
 
-    /// Gives a lease that the store has just told of to the heir of its pool, if there is one.
+    /// Moves a lease that the store has just sent to the heir of its pool, if there is one.
     pub(super) fn find_heir(&mut self, at: u32) {
         if let Some(heir) = self.heir_of(at) {
             self.records.set_pool(at, heir);

@@ -16,7 +16,7 @@ impl Leases {
             Some(at) => self.merge(at, lease),
             None => self.records.add(lease),
         }
-        // The store may not have come to this lease yet.
+        // The store may not have moved this lease to the heir of its pool yet.
         if let Some(at) = self.records.find(lease.prefix) {
             self.find_heir(at);
         }

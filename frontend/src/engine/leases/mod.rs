@@ -83,10 +83,9 @@ pub struct Leases {
     partners: partners::Partners,
     /// What the Reply being computed has to wait for.
     commit_wait: Option<CommitWait>,
-    /// The pools of which a range is to be waited for before the message at hand is answered: one for addresses, one
-    /// for prefixes.
+    /// The pools for whose ranges the present message has to wait: one for addresses, one for prefixes.
     awaited: Cell<[Option<PoolId>; 2]>,
-    /// For that message a pool had nothing here, and the store could not be asked.
+    /// For the present message, a pool had no free lease here, and the store could not be asked for a range.
     passed_pool: Cell<bool>,
     counts: status::Counts,
     survey: survey::Survey,
@@ -232,7 +231,7 @@ impl Leases {
         self.records.of(prefix).is_some_and(|record| self.is_waited_for(record))
     }
 
-    /// Whether a lease of one of these IAs has changed since this much was read of the store's events.
+    /// Whether a lease of one of these IAs has changed after log index `read`.
     #[must_use]
     pub fn has_changed_since<'a>(&self, mut ias: impl Iterator<Item = IaRef<'a>>, read: LogIndex) -> bool {
         ias.any(|ia| self.records.held(ia).any(|record| record.version() > read))
@@ -262,8 +261,7 @@ impl Leases {
         self.records.held(ia).any(|record| record.state() == LeaseState::Active)
     }
 
-    /// The pools of which a range is to be waited for, as far as the leases were looked for since
-    /// [`Leases::reply_begin`].
+    /// The pools for whose ranges the message has to wait, as found by the searches since [`Leases::reply_begin`].
     #[must_use]
     pub fn awaited_ranges(&self) -> [Option<PoolId>; 2] {
         self.awaited.get()

@@ -2,9 +2,9 @@
 //! picks.
 //!
 //! Owns the order of the search. Slots that are kept for another client (affinity) come last. If the client asked for a
-//! length, each length is searched to the end before the next one (PD-04). A pool that has nothing, but may have it
-//! presently, ends the search: "not yet" is not "none", and operators put the pools in order. Changes nothing. Keeps
-//! R1, R2, R4 and R6: it finds only leases that this session may give now.
+//! length, each length is searched to the end before the next one (PD-04). The search ends at a pool that has nothing
+//! now but may get a range soon, because operators list the pools in order of preference. Changes nothing. Keeps R1,
+//! R2, R4 and R6: it finds only leases that this session may give now.
 
 use super::ranges::{SearchStart, SlotCheck, SlotKind, Vacancy};
 use super::{IaRef, Leases, NoLease, Owner, Wanted};
@@ -101,8 +101,8 @@ impl Leases {
         (!is_kept || is_own()).then_some(new)
     }
 
-    /// If nobody has the range of a free address that a client names, asks the store for exactly this range. So clients
-    /// of a service that was replaced keep their addresses.
+    /// If a client names a free address whose range has no owner, asks the store for exactly this range. So clients of
+    /// a service that was replaced keep their addresses.
     fn ask_for_range_of(&self, ask: Ask<'_>, hint: Prefix) {
         let pool = self.network.pool_of(hint).filter(|pool| ask.wanted.pools.contains(&pool.id));
         let Some((pool, range)) = pool.and_then(|pool| Some((pool, pool.range_of(hint)?))) else { return };
@@ -183,7 +183,7 @@ impl Leases {
         self.passed_pool.get()
     }
 
-    /// Whether a range of this pool may come presently.
+    /// Whether a range of this pool may be granted soon.
     fn may_be_granted(&self, now: LocalTime, pool: PoolId) -> bool {
         self.is_connected()
             && self.session.is_in_service()
@@ -196,7 +196,7 @@ impl Leases {
         self.awaited.set(awaited);
     }
 
-    /// Whether the message waits for a range already. Then it gets no other lease of this kind before.
+    /// Whether the message already waits for a range. Until that comes, it gets no other lease of this kind.
     fn awaits(&self, Ask { ia, wanted, .. }: Ask<'_>) -> bool {
         wanted.may_wait && self.awaited.get()[usize::from(ia.kind == IaKind::Pd)].is_some()
     }

@@ -107,7 +107,7 @@ impl OwnNetwork {
     }
 }
 
-/// The index of some of a network's pools. Each question must bring the network for which the index was made. Look-ups
+/// The index of some of a network's pools. Each look-up must pass the network for which the index was made. Look-ups
 /// allocate nothing.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct PoolIndex {

@@ -94,8 +94,8 @@ impl Leases {
         self.partners.service(frontend, link, relay)
     }
 
-    /// Since when this frontend and a partner do not hear of each other, because one of them is cut off from the store
-    /// or gone. `None` while they do.
+    /// Since when this frontend and a partner are out of touch, because one of them is cut off from the store or gone.
+    /// `None` while they are in touch.
     #[must_use]
     #[inline]
     pub fn apart_since(&self, partner: Option<&FrontendId>) -> Option<LocalTime> {

@@ -149,8 +149,8 @@ impl Leases {
         more
     }
 
-    /// Drops leases that have ended in pools of others. The store tells a frontend that left a relationship nothing
-    /// more of its leases.
+    /// Drops ended leases in the pools of other relationships. After a frontend has left a relationship, the store
+    /// sends it no more events about that relationship's leases.
     fn drop_strangers(&mut self, now: LocalTime, among: Range<u32>) {
         let Some(cluster_now) = self.cluster_time_at_most(now).filter(|_| self.is_loaded()) else { return };
         for at in among {

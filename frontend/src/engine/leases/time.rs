@@ -79,7 +79,7 @@ impl SessionTime {
         (self.proof, self.extended_from, self.batch_begun) = (None, None, None);
     }
 
-    /// When the last batch was first sent with which the store extended the session.
+    /// The time of first sending of the last batch with which the store extended the session.
     pub(super) fn extended_from(&self) -> Option<LocalTime> {
         self.extended_from
     }

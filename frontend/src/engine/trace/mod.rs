@@ -3,7 +3,7 @@
 //! Owns the list of traced clients, the event that is being written, and the bounded buffer that the shell empties
 //! after each round. Decides nothing, and stores nothing that nobody asked for. Without a trace, a message costs a few
 //! branches that are not taken. The steps of `exchange` fill the event in, by [`TraceLog::note`] and
-//! [`TraceLog::tell`]; `exchange/traced` has the words. Who reads how messages are answered can pass over both. Bounds:
+//! [`TraceLog::tell`]; `exchange/traced` has the texts. Neither call affects how a message is answered. Bounds:
 //! [`EVENTS_MAX`] events in a round and [`EVENTS_PER_SEC`] in a second; further ones are only counted. An event never
 //! contains a secret (SEC-07).
 

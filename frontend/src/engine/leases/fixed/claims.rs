@@ -1,4 +1,4 @@
-//! Clients on a port that wait for the store's word on whether they may have the port's reservation.
+//! Claims: clients on a port that wait for the store to decide whether they get the port's reservation.
 //!
 //! Partners cannot decide this by themselves: each might choose another client.
 
@@ -10,9 +10,9 @@ use leasehold_proto::words::{Duid, LinkId, Prefix};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The most claims that are remembered. A client whose claim is not is answered when it sends again.
+/// At most this many claims are remembered. A client beyond the limit is answered when it retransmits.
 const CLAIMS_MAX: usize = 4096;
-/// The longest time that a message stays parked.
+/// How long a claim is remembered: the longest time that a message stays parked.
 const AWAITED_FOR: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
@@ -55,7 +55,7 @@ impl Leases {
         true
     }
 
-    /// The store has taken these updates. A claim is decided, unless sessions have to acknowledge the change first.
+    /// Decides the claims among these answered updates, unless sessions have to acknowledge the change first.
     pub(in crate::engine::leases) fn fixed_answered(
         &mut self,
         updates: &[LeaseUpdate],

@@ -1,4 +1,4 @@
-//! R10: who may be given a fixed lease, and for how long. Every promise is queued for the store before its Reply leaves.
+//! R10: who may be given a fixed lease, and for how long. A promise is queued for the store before its Reply leaves.
 
 use super::Knowledge;
 use super::untold::Step;
@@ -21,16 +21,16 @@ const DECLINED_FOR: Duration = Duration::from_secs(600);
 pub enum NoFixed {
     /// Somebody else may have it, or the client has declined it.
     Withheld,
-    /// It is a port's, and the client can have it by a claim.
+    /// The reservation is for a port, and the client has to claim it first.
     Unclaimed,
-    /// It is a port's, and another client had it last. The store knows whether that one's lease is over.
+    /// The reservation is for a port, and another client had it last. The store knows whether that lease is over.
     Anothers,
     /// It is the client's, but this session may promise nothing now.
     NotNow,
 }
 
 impl Leases {
-    /// Whether a reservation has begun for this client of its host.
+    /// Whether a reservation has begun for this DUID. The caller knows that the client is the reservation's host.
     pub(in crate::engine) fn is_open_to(&self, prefix: Prefix, duid: &[u8]) -> bool {
         self.records.reservations.get(prefix).is_some_and(|reservation| match &reservation.access {
             Access::Open => true,
@@ -47,10 +47,10 @@ impl Leases {
         }) && self.is_open_to(prefix, ia.duid)
     }
 
-    /// What a host may be promised of one of its addresses or prefixes; records nothing.
+    /// Computes the lease that a host may be promised for one of its addresses or prefixes. Records nothing.
     ///
     /// # Errors
-    /// Why it is nothing.
+    /// The reason why the host gets no lease.
     pub fn offer_fixed(
         &self,
         now: LocalTime,
@@ -102,8 +102,8 @@ impl Leases {
         Some(given)
     }
 
-    /// A client releases or declines a reserved address or prefix. Returns whether that can be its fixed lease. The store
-    /// judges whether it is. Without a `kind`, it is told nothing.
+    /// A client releases or declines a reserved address or prefix. Returns whether this can be the client's fixed
+    /// lease; the store decides whether it is. If `kind` is `None`, no update is queued.
     pub fn end_fixed(
         &mut self,
         now: LocalTime,
@@ -129,7 +129,7 @@ impl Leases {
         self.last_extra(prefix).map(|(_, extra)| extra)
     }
 
-    /// Whether what [`Leases::extra_of`] finds is about this client. It may be about the one that had the address before.
+    /// Whether the result of [`Leases::extra_of`] belongs to this client, and not to an earlier holder of the address.
     #[must_use]
     pub fn is_extra_of(&self, ia: IaRef<'_>, prefix: Prefix) -> bool {
         match self.last_extra(prefix) {
@@ -146,7 +146,7 @@ impl Leases {
         Some((&told.binding, told.extra.as_deref()?))
     }
 
-    /// The extension from which the bounds of reservations count. `None`: the session may promise nothing.
+    /// The session's extension from which the bounds of reservations count. `None`: the session may promise nothing.
     fn fixed_extended_from(&self, now: LocalTime) -> Option<LocalTime> {
         let last =
             self.time.extended_from().filter(|_| self.may_extend(now) && !self.session.is_superseded())?;

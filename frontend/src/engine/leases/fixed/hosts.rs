@@ -10,9 +10,9 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Hosts {
     of_file: HashMap<HostKey, Arc<Host>>,
-    /// Each with the number of the load during or after which the store named it.
+    /// The store's hosts, each with the number of the load during or after which the store last sent it.
     of_store: HashMap<HostKey, (Arc<Host>, u32)>,
-    /// The shapes of all keys that there ever were, in ascending order. There are at most 64.
+    /// The shapes of all keys ever added, in ascending order. There are at most 64.
     shapes: Vec<u8>,
 }
 

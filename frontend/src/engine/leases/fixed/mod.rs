@@ -18,18 +18,18 @@ use leasehold_proto::words::Prefix;
 use smallvec::SmallVec;
 use std::sync::Arc;
 
-/// The most slots that one reservation marks in the maps of ranges. Further ones are found taken when they are picked.
+/// One reservation marks at most this many slots as taken in the ranges. Further slots are checked when picked.
 const MARKED_MAX: usize = 1 << 16;
 
 /// How well this session knows hosts and reservations.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum Knowledge {
-    /// As well as anything else: the stream keeps it up to date.
+    /// The stream of events keeps them up to date, like everything else.
     #[default]
     Current,
-    /// It has missed events, and loads them anew. It goes by what it knew, as if it had not been extended since then.
+    /// The session has missed events and reloads. It uses what it knew, and ignores extensions after `extended_from`.
     Outdated { extended_from: Option<LocalTime> },
-    /// A new session loads them. It cannot tell a host from any other client.
+    /// A new session is loading them. It cannot tell a host from any other client yet.
     None,
 }
 
@@ -48,12 +48,12 @@ impl Fixed {
         self.hosts.set_of_file(&network.hosts);
     }
 
-    /// The session is over.
+    /// Drops the queued updates and the claims, because the session is over.
     pub(super) fn forget(&mut self) {
         (self.untold, self.claims) = Default::default();
     }
 
-    /// The machine may have been paused, so no earlier extension counts.
+    /// The machine may have been paused, so no earlier extension of the session counts.
     pub(super) fn clock_jumped(&mut self) {
         if let Knowledge::Outdated { extended_from } = &mut self.knowledge {
             *extended_from = None;

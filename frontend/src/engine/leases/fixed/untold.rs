@@ -1,5 +1,5 @@
-//! What the store has still to be told of fixed leases. A reservation has at most one update of each kind here, so a long
-//! outage costs memory by the number of reservations.
+//! Updates of fixed leases that are not sent to the store yet. A reservation has at most one update for each [`Step`],
+//! so in a long outage memory is bounded by the number of reservations.
 
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::words::Prefix;
@@ -37,11 +37,11 @@ impl Untold {
         };
         if step == Step::Promise {
             self.0.remove(&(update.prefix, Step::End));
-            // The Reply with a shorter promise may be lost (R2).
+            // Keep the longer promise: the Reply with the shorter one may be lost (R2).
             if let Some(earlier) = self.get(update.prefix, step) {
                 update.valid_until = update.valid_until.max(earlier.valid_until);
                 update.valid = update.valid.max(earlier.valid);
-                // What another DUID or IAID of the host was promised outlasts a Release by this one.
+                // A promise to another DUID or IAID of the host stays in force if this one releases the lease.
                 let is_same = earlier.binding == update.binding;
                 update.ack_until =
                     update.ack_until.max(if is_same { earlier.ack_until } else { earlier.valid_until });

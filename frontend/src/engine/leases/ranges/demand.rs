@@ -38,8 +38,8 @@ const IDLE_AFTER: Duration = Duration::from_secs(60);
 const RETURN_EVERY: Duration = Duration::from_secs(1);
 /// The high-water mark is this many times the low one, plus one first request.
 const HIGH_WATER_TIMES: u64 = 4;
-/// A range stays this long after a client was offered a lease of it, or after it came because a client found nothing.
-/// Clients look at all offers for a second before they request one (RFC 9915 §18.2.1).
+/// A range is kept this long after a client was offered a lease from it, or after it was granted because a client got
+/// no lease. Clients collect offers for a second before they request one (RFC 9915 §18.2.1).
 pub(super) const WAITS_FOR_CLIENT: Duration = Duration::from_secs(5);
 
 /// How much of a pool this session owns.
@@ -51,8 +51,8 @@ pub(super) struct Stock {
     pub(super) slots: u64,
     /// Free slots in the ranges that can be used.
     pub(super) free: u64,
-    /// Slots in ranges that wait for the load. They count as free until a client gets nothing. Otherwise a frontend would
-    /// take the whole pool during a long load.
+    /// Slots in ranges that wait for the load. They count as free until a client gets nothing. Otherwise a frontend
+    /// would take the whole pool during a long load.
     pub(super) unread: u64,
 }
 
@@ -82,7 +82,7 @@ pub(in crate::engine::leases) struct Demand {
     outstanding: Option<UpdateSeq>,
     granted_since: bool,
     not_before: LocalTime,
-    /// Until then, a request to which the store has said nothing may still be granted.
+    /// Until this time, a request that the store has not answered may still be granted.
     may_come_until: LocalTime,
     /// The store's last answer was that the pool is used up.
     dry: bool,
@@ -150,7 +150,7 @@ impl Demand {
     /// The pool has other settings.
     pub(super) fn reshape(&mut self, pool: &Pool) {
         let scale = Scale::of(pool);
-        // What the store said counts for the addresses that there were.
+        // If the pool has grown, the store's answer that it is dry no longer holds.
         self.dry &= scale.pool_ranges <= self.scale.pool_ranges;
         self.scale = scale;
         self.reserve.reshape(pool);
@@ -172,7 +172,7 @@ impl Demand {
         self.stir(now);
     }
 
-    /// Whether a range may come presently: one was asked for, or is about to be.
+    /// Whether a range may be granted soon: one was asked for, or is about to be.
     pub(in crate::engine::leases) fn may_be_granted(&self, now: LocalTime) -> bool {
         !self.dry && (self.outstanding.is_some() || now >= self.not_before || now < self.may_come_until)
     }
@@ -227,7 +227,7 @@ impl Demand {
         least.max(self.rate(now)).max(1)
     }
 
-    /// Notes that a client names an address in a range that nobody has. Returns whether the range may come.
+    /// Notes that a client names an address in a range without an owner. Returns whether the range may be granted.
     pub(in crate::engine::leases) fn name(&self, now: LocalTime, slice: u64) -> bool {
         self.named.borrow_mut().name(now, slice, self.scale.pool_ranges)
     }
@@ -253,8 +253,8 @@ impl Demand {
             return None;
         }
         if stock.ranges > 0 && !self.starved.get() {
-            // What the partner has in a scarce pool is asked for only if a client needs it. Otherwise the partners
-            // would ask each other in turns, and the pause between two requests would meet a client.
+            // In a scarce pool, the partner's ranges are asked for only if a client needs one. Otherwise the partners
+            // would ask each other in turns, and a client could come during the pause between two requests.
             let is_left_to_partner = self.scale.scarce && self.reserve.outlook.ungranted == 0;
             let expected = if self.missed.get() == 0 { stock.unread } else { 0 };
             if is_left_to_partner || stock.free.saturating_add(expected) >= self.low_water(now, stock) {
@@ -273,8 +273,8 @@ impl Demand {
         u32::try_from(ranges).ok()
     }
 
-    /// How many free slots are to go back: those of a scarce pool that are idle above the high-water mark, and those of
-    /// the reserve as the store runs out. So what one partner does not need is there for the other.
+    /// How many free slots of a scarce pool to give back: idle ones above the high-water mark, and part of the reserve
+    /// as the store runs out. So one partner can get what the other does not need.
     pub(super) fn idle(&self, now: LocalTime, stock: Stock) -> u64 {
         if !self.scale.scarce || now < self.return_not_before || self.outstanding.is_some() {
             return 0;

@@ -199,7 +199,7 @@ impl Ranges {
         self.outdated.extend(self.pools.keys());
     }
 
-    /// Finds out anew what the ranges of pools are used for.
+    /// Recomputes the [`Outlook`] of each pool whose ranges have changed.
     fn look_out(&mut self) {
         for id in std::mem::take(&mut self.outdated) {
             let Some(pool) = self.pools.get_mut(&id) else { continue };

@@ -1,8 +1,8 @@
 //! Ranges that are asked for by number, because clients name free addresses in them.
 //!
-//! Nobody has such a range. Another service may have given the addresses, or the clients had them long ago. Anybody can
-//! name addresses, and each range that is lent here is lost to the partner. So there is a budget: it is used up by
-//! ranges that are asked for, and comes back as leases are given.
+//! These ranges have no owner. Another service may have given the addresses, or the clients had them long ago. Anybody
+//! can name addresses, and each range that is granted here is lost to the partner. So there is a budget: each requested
+//! range lowers it, and each new lease raises it.
 //!
 //! Does not know what the store answers: a range that did not come is not asked for again for a while.
 
@@ -12,13 +12,13 @@ use std::time::Duration;
 
 /// The budget of a pool.
 const BUDGET: u32 = 64;
-/// By how much a new lease raises it again.
+/// A new lease raises the budget by this much.
 const BACK_BY_LEASE: u32 = 2;
-/// In this time it rises by one without a lease.
+/// Without new leases, the budget rises by one in this time.
 const BACK_EVERY: Duration = Duration::from_secs(60);
 /// A range that was asked for is not asked for again before this time is over.
 const AGAIN_AFTER: Duration = Duration::from_secs(5);
-/// No range is asked for by number in a pool of more ranges than this. The store would have to look at all before it.
+/// In a pool with more ranges than this, none is asked for by number: the store would have to scan all earlier ranges.
 const RANGES_MAX: u64 = 4096;
 
 /// The named ranges of one pool.
@@ -45,7 +45,7 @@ impl Default for NamedRanges {
 }
 
 impl NamedRanges {
-    /// A client names an address in a range of a pool that has `ranges` ranges. Returns whether the range may come.
+    /// Notes that a client names an address in range `slice` of `ranges`. Returns whether the range may be granted.
     pub(super) fn name(&mut self, now: LocalTime, slice: u64, ranges: u64) -> bool {
         self.asked.retain(|_, at| *at + AGAIN_AFTER > now);
         if self.to_ask.contains(&slice) {
@@ -70,12 +70,12 @@ impl NamedRanges {
         self.left = (self.left + BACK_BY_LEASE).min(BUDGET);
     }
 
-    /// Whether some are to be asked for now.
+    /// Whether ranges are to be asked for now.
     pub(super) fn is_due(&self) -> bool {
         !self.is_waiting && !self.to_ask.is_empty()
     }
 
-    /// Those to be asked for in the batch that is being made.
+    /// Takes the ranges to ask for in the batch that is being made.
     pub(super) fn take_due(&mut self, now: LocalTime) -> BTreeSet<u64> {
         if !self.is_due() {
             return BTreeSet::new();

@@ -89,7 +89,7 @@ pub(super) struct OwnedRange {
     readiness: Readiness,
     /// A load is under way, and may show that the range has another owner now.
     suspended: bool,
-    /// The store has granted another range for new clients. Here only clients that ask for a certain address get one.
+    /// The store has granted another range for new clients. This one serves only clients that name an address in it.
     replaced: bool,
     slots: Slots,
     /// How many slots are not reserved; 0 in a range without a map.

@@ -1,8 +1,8 @@
 //! Free slots that new clients get while the store is out of reach.
 //!
-//! Of a small pool, or one whose reserve is configured, a frontend holds more than clients need now: as many free slots
-//! as the store has left, and at most the configured part of the pool. While a range of the pool is closed, nothing is
-//! added, so that several crashes in a row do not close the whole pool.
+//! In a small pool, or one with a configured reserve, a frontend holds more free slots than clients need now: as many
+//! as the store has left, and at most the configured part of the pool. While a range of the pool is closed, the reserve
+//! does not grow, so that several crashes in a row do not close the whole pool.
 //!
 //! Does not know how many slots clients need (`demand`).
 
@@ -13,10 +13,10 @@ use std::time::Duration;
 /// If nothing was granted for the reserve, the store is asked again after this time.
 const RETRY: Duration = Duration::from_secs(5);
 
-/// What the other ranges of a pool are used for, as far as was read.
+/// The state of all ranges of a pool, as far as this frontend has read the store's events.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Outlook {
-    /// Slots of ranges that nobody has.
+    /// The number of slots in ranges without an owner.
     pub(super) ungranted: u64,
     /// A range is closed.
     pub(super) is_any_closed: bool,
@@ -29,7 +29,7 @@ pub(in crate::engine::leases) struct Reserve {
     pub(super) outlook: Outlook,
     /// A batch asks for ranges for the reserve, and is not answered yet.
     is_asked: bool,
-    /// A range has come since.
+    /// A range was granted since the last request.
     is_granted: bool,
     not_before: LocalTime,
 }
@@ -54,7 +54,7 @@ impl Reserve {
         self.most > 0
     }
 
-    /// Up to how many free slots the reserve goes now: as many as the store has left.
+    /// The reserve's present target in free slots: the configured size, but no more than the store has left.
     pub(super) fn level(&self) -> u64 {
         self.most.min(self.outlook.ungranted)
     }

@@ -139,8 +139,8 @@ impl Ranges {
     }
 }
 
-/// Idle ranges that are entirely free and of which nobody is offered anything. They have up to `above` slots, so that
-/// the free slots stay above the high-water mark.
+/// Idle ranges that are entirely free and have no open offer. Together they have at most `above` slots, so that the
+/// free slots stay above the high-water mark.
 fn idle_of(spares: &[Spare], mut above: u64) -> Vec<u64> {
     let mut slices = Vec::new();
     for spare in spares.iter().filter(|spare| spare.is_empty && !spare.has_offer) {

@@ -1,4 +1,4 @@
-//! The reservations that this frontend has read of (R10). No pool leases what overlaps with one.
+//! The reservations that this frontend knows (R10). No pool leases an address or prefix that overlaps with one.
 
 use super::slab::Slab;
 use hashbrown::HashMap;
@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(in crate::engine::leases) struct Reservations {
-    /// Each with the number of the load during or after which the store named it.
+    /// Each reservation, with the number of the load during or after which the store last sent it.
     slab: Slab<(Arc<Reservation>, u32)>,
     by_prefix: HashMap<Prefix, u32>,
     /// For finding those that lie inside a delegated prefix.
@@ -73,7 +73,7 @@ impl Reservations {
         }
     }
 
-    /// Those that this load did not name.
+    /// The reservations that this load did not include.
     pub(in crate::engine::leases) fn unconfirmed(&self, load: u32) -> Vec<Prefix> {
         let all = (0..self.slab.end()).filter_map(|at| self.slab.get(at));
         all.filter(|(_, named_in)| *named_in != load).map(|(reservation, _)| reservation.prefix).collect()

@@ -224,7 +224,7 @@ impl Leases {
         let is_in_service = self.session.is_in_service();
         let requests = if is_in_service { self.ranges.requests(now, sequence) } else { Vec::new() };
         let fixed = self.fixed.next_updates(room);
-        // No acknowledgement overtakes the promise of a fixed lease either.
+        // While updates of fixed leases are still queued, the batch acknowledges no new events either.
         let events = &self.session.events;
         let acked_index = if self.fixed.has_untold() { events.acknowledged } else { events.acknowledgeable };
         let batch = Arc::new(SessionBatch {

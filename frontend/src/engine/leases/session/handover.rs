@@ -1,4 +1,4 @@
-//! What this frontend knew of a cluster that is lost, until the one that was founded anew has taken it
+//! Keeps what this frontend knew of a lost cluster, until it is handed over to the cluster that was founded anew
 //! (docs/design-changes.md#frontends-hand-over-what-they-know).
 
 use crate::engine::leases::Leases;
@@ -39,7 +39,7 @@ impl Leases {
         });
     }
 
-    /// A session begins. It hands over from the beginning, and only to a cluster that was founded anew.
+    /// Restarts the handover for a new session. Drops the old knowledge unless the cluster was founded anew.
     pub(super) fn begin_handover(&mut self, epoch: Epoch) {
         self.old_knowledge.take_if(|old| old.epoch.incarnation() >= epoch.incarnation());
         if let Some(old) = &mut self.old_knowledge {

@@ -1,7 +1,6 @@
 //! The states of a session, and what it may do in each. No other module decides that.
 //!
-//! | the session | gives new leases | extends leases | asks for ranges, claims leases, serves | gives ranges back |
-//! sends Reconfigures |
+//! | the session | gives new leases | extends leases | asks for ranges, claims, serves | returns ranges | Reconfigure |
 //! | --- | --- | --- | --- | --- | --- |
 //! | is the present one | yes | yes | yes | yes | yes |
 //! | the same, while it is drained | no | yes | no | yes | yes |
@@ -22,7 +21,7 @@ use std::time::Duration;
 /// After a session has told everything, a new one is expected within this time. After that the store counts as out of
 /// reach.
 const REOPEN_WITHIN: Duration = Duration::from_secs(2);
-/// A frontend without a relationship that the store still answers after this time is one of `[auto]`.
+/// If the store still answers a frontend without a relationship after this time, it is a candidate of `[auto]`.
 const SENT_AWAY_WITHIN: Duration = Duration::from_secs(3);
 /// A superseded process takes its name back when its successor has ended this long ago. Why wait: another successor
 /// may start at once.
@@ -154,8 +153,8 @@ impl Session {
 
     /// The store has answered a batch and did not extend the session.
     pub(super) fn was_not_extended(&mut self, now: LocalTime, is_named: bool) {
-        // A frontend that the network leaves out is sent away, and resumes this session if it is named again. If it began
-        // another one, the store would wait for this one as after a crash.
+        // The store rejects a frontend that the network leaves out. If it is named again, it resumes this session. If
+        // it began a new one, the store would wait for this one as after a crash.
         let may_resume = !is_named && now < *self.left_out_since.get_or_insert(now) + SENT_AWAY_WITHIN;
         if !may_resume && self.life == Life::Current && !self.is_stopping() {
             self.life = Life::Over;
@@ -187,7 +186,7 @@ impl Leases {
         !(session.is_stopping() || session.makes_way() && is_in_reach())
     }
 
-    /// Whether the configuration gives this frontend a part in any relationship. True while there is none.
+    /// Whether the configuration names this frontend in any relationship. True while there is no configuration.
     #[must_use]
     pub fn is_named(&self) -> bool {
         self.network()

@@ -47,7 +47,7 @@ pub(super) struct Session {
     /// Set once the session has told the store everything and the next connection is to open a new one. Nothing is
     /// promised before this time, since it would have to be told first.
     reopens: Option<LocalTime>,
-    /// Since when the store has not extended it, while it is in no relationship.
+    /// Since when the store has not extended the session because this frontend is in no relationship.
     left_out_since: Option<LocalTime>,
     catching_up: Option<CatchingUp>,
     /// After a resume: the batch whose answer comes after all events that the session has missed.
