@@ -262,6 +262,8 @@ impl Hub {
             } else if is_new_network && !machine.admits(frontend, epoch) {
                 let frontend = frontend.clone();
                 self.send_stranger_away(id, &frontend);
+            } else if machine.is_shut_out(epoch) {
+                self.send_dead_away(id, epoch);
             } else if joined.contains(frontend) {
                 // The frontend needs leases that its stream did not bring. It reconnects and loads them.
                 self.close(id);

@@ -78,6 +78,12 @@ impl Hub {
         self.refuse(id, RefusalReason::Forbidden, &detail);
     }
 
+    /// Refuses a session that is shut out. It must not read what is acknowledged from now on (R6).
+    pub(super) fn send_dead_away(&mut self, id: ConnectionId, epoch: Epoch) {
+        let detail = format!("session {epoch} was superseded, and has been silent for too long");
+        self.refuse(id, RefusalReason::UnknownSession, &detail);
+    }
+
     /// Whether the stream can go on where the session was. The session must have finished its load, and the history
     /// must have every entry since.
     fn can_resume(&self, hello: &Hello) -> bool {
@@ -111,6 +117,10 @@ impl Hub {
             self.refuse(id, RefusalReason::UnknownSession, "the session was forgotten meanwhile");
             return;
         };
+        if machine.is_shut_out(epoch) {
+            self.send_dead_away(id, epoch);
+            return;
+        }
         // The configuration may have changed since the Hello.
         if !machine.admits(&session.frontend, epoch) {
             self.send_stranger_away(id, &session.frontend);

@@ -43,8 +43,8 @@ pub(super) const FORMAT_LEASES_FOLLOW: u32 = 3;
 /// Since this format, the versions of the network that operators apply are kept.
 pub(super) const FORMAT_VERSIONS_KEPT: u32 = 3;
 
-/// Since this format, the store switches to smaller allowances after a wait. And a session that is proven gone does not
-/// hold a lease back for an `acked_until` that was acknowledged later.
+/// Since this format, the store switches to smaller allowances after a wait. And a session that is proven gone or shut
+/// out does not hold a lease back for an `acked_until` that was acknowledged later.
 pub(super) const FORMAT_WAITS_END: u32 = 3;
 
 /// Since this format, an address goes back into quarantine if a promise of it is told after its quarantine has ended.

@@ -3,6 +3,7 @@
 use super::world::{World, and_single, answered, entries, events, id, name, network};
 use leasehold_proto::session::{FromStore, Hello, RefusalReason, StoreEvent, ToStore};
 use leasehold_proto::words::{Epoch, LogIndex};
+use std::time::Duration;
 
 fn refusal(messages: &[FromStore]) -> Option<RefusalReason> {
     messages.iter().find_map(|m| match m {
@@ -249,4 +250,30 @@ fn a_session_that_never_loaded_cannot_resume_its_stream() {
     w.say(id(2), ToStore::Hello(hello));
     let welcome = w.welcome(id(2));
     assert!(!welcome.resumed && welcome.epoch == a);
+}
+
+#[test]
+fn r6_a_superseded_session_that_was_silent_for_too_long_reads_no_later_acknowledgement() {
+    let mut w = World::new();
+    let (old, b) = (w.open(id(1), "fe-a"), w.open(id(2), "fe-b"));
+    w.request_range(id(2), b, 1);
+    w.request_range(id(1), old, 1);
+    w.open(id(3), "fe-a");
+    let mut last_read = 0;
+    for hour in 0..72 {
+        w.pass(Duration::from_secs(3600));
+        let (of_b, of_old) = (id(10 + 2 * hour), id(11 + 2 * hour));
+        w.hello(of_b, "fe-b", Some((b, w.machine.applied())));
+        w.hello(of_old, "fe-a", Some((old, w.machine.applied())));
+        let update = w.promise(3);
+        w.batch(of_b, b, hour + 2, |batch| batch.updates.push(update));
+        w.commit();
+        let told = w.take(of_old);
+        if events(&told).iter().any(|event| matches!(event, StoreEvent::Lease(_))) {
+            last_read = hour;
+        } else {
+            assert_eq!(refusal(&told), Some(RefusalReason::UnknownSession), "hour {hour}");
+        }
+    }
+    assert!((24..27).contains(&last_read), "autonomy and MCLT are 25 hours: {last_read}");
 }

@@ -86,7 +86,7 @@ impl Machine {
     }
 
     /// Does what is due for a session. It ends at its deadline. Then its ranges open, pool by pool, as it is dead for
-    /// certain. At last its row is forgotten. True if something changed.
+    /// certain. If it was superseded, it is shut out. At last its row is forgotten. True if something changed.
     pub(in crate::machine) fn session_due(&mut self, epoch: Epoch, out: &mut Applied) -> bool {
         let Some(session) = self.sessions.get(&epoch) else { return false };
         let mut acted = false;
@@ -101,6 +101,7 @@ impl Machine {
             acted = true;
         }
         acted |= self.reopen_ranges_of_dead(epoch, out);
+        acted |= self.shut_out_if_due(epoch);
         if self.forgettable(epoch) {
             self.look_again(epoch);
             self.sessions.forget(epoch);
@@ -136,7 +137,7 @@ impl Machine {
         }
         let forgetting =
             if is_not_shown(session) { self.last_matter_of(session) } else { ClusterTime::NEVER };
-        self.next_reopening(epoch).min(forgetting)
+        self.next_reopening(epoch).min(forgetting).min(self.shut_out_moment(session))
     }
 
     /// Adds a reminder for a session's next moment.

@@ -9,6 +9,7 @@ mod draining;
 mod ending;
 mod life;
 mod order;
+mod shutting_out;
 mod table;
 
 pub(super) use belonging::Members;

@@ -2,6 +2,7 @@
 
 use super::Session;
 use crate::machine::Machine;
+use crate::machine::command::FORMAT_WAITS_END;
 use crate::machine::outcome::{Applied, Audience, Outcome};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::session::{BatchOutcome, HostProof, SessionBatch, StoreEvent, UpdateOutcome};
@@ -57,6 +58,9 @@ impl Machine {
         }
         if let Some(session) = self.sessions.change(epoch) {
             session.applied_sequence = applied.max(batch.sequence);
+            if session.superseded_by.is_some() && self.format >= FORMAT_WAITS_END {
+                session.told_at = self.time;
+            }
         }
         let joins_late = applied == UpdateSeq(0) && is_gone;
         if is_gone {

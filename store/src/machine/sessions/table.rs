@@ -35,8 +35,10 @@ pub(in crate::machine) struct Session {
     /// When an operator said that the frontend is down (R4).
     pub(in crate::machine) declared_down: Option<ClusterTime>,
     /// The latest `acked_until` that the session can know of. Set once it learns nothing more: its process is proven
-    /// gone, or an operator removed the frontend.
+    /// gone, an operator removed the frontend, or the session was shut out.
     pub(in crate::machine) knows_until: Option<ClusterTime>,
+    /// When its last batch was taken since it was superseded. Zero if none was.
+    pub(in crate::machine) told_at: ClusterTime,
     pub(in crate::machine) closed: bool,
     pub(in crate::machine) ended: bool,
     pub(in crate::machine) opened_at: ClusterTime,
@@ -55,6 +57,7 @@ impl Session {
             proven_gone: None,
             declared_down: None,
             knows_until: None,
+            told_at: ClusterTime::ZERO,
             closed: false,
             ended: false,
             opened_at: now,
@@ -90,6 +93,7 @@ impl Session {
             proven_gone_ms: self.proven_gone.map(ClusterTime::as_millis),
             declared_down_ms: self.declared_down.map(ClusterTime::as_millis),
             removed_ms: self.knows_until.map(ClusterTime::as_millis),
+            told_at_ms: self.told_at.as_millis(),
         }
     }
 
@@ -105,6 +109,7 @@ impl Session {
             proven_gone: row.proven_gone_ms.map(ClusterTime::from_millis),
             declared_down: row.declared_down_ms.map(ClusterTime::from_millis),
             knows_until: row.removed_ms.map(ClusterTime::from_millis),
+            told_at: ClusterTime::from_millis(row.told_at_ms),
             closed: row.closed,
             ended: row.ended,
             opened_at: ClusterTime::from_millis(row.opened_at_ms),

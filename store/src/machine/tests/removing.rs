@@ -1,6 +1,6 @@
 //! What never comes back: frontends that an operator removes, and leases that they would hold for ever.
 
-use super::lab::{Lab, VALID_SECS, address, frontend, network};
+use super::lab::{AUTONOMY_SECS, Lab, VALID_SECS, address, frontend, network};
 use crate::machine::{Command, DeclareRefusal, Outcome};
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::session::HostProof;
@@ -149,6 +149,36 @@ fn r6_a_session_that_is_proven_gone_is_forgotten_though_renewals_go_on() {
         lab.acknowledge(again);
     }
     assert!(lab.machine.session(crashed).is_none());
+}
+
+/// Renews a lease of `live` every 30 s. `also` acknowledges as often.
+fn renew_for(lab: &mut Lab, secs: u64, live: Epoch, also: Option<Epoch>) {
+    for _ in 0..secs / 30 {
+        lab.pass(30);
+        lab.promise(live, address(0x10), 1).unwrap();
+        if let Some(also) = also {
+            lab.acknowledge(also);
+        }
+    }
+}
+
+#[test]
+fn r6_a_session_that_crashed_without_a_proof_is_forgotten_though_renewals_go_on() {
+    for goes_on_telling in [false, true] {
+        let mut lab = Lab::new();
+        let old = lab.open("a");
+        lab.grant(old, 1);
+        lab.promise(old, address(0x10), 1).unwrap();
+        let again = lab.open("a");
+        renew_for(&mut lab, AUTONOMY_SECS, again, goes_on_telling.then_some(old));
+        let known = lab.lease(address(0x10)).acked_until;
+        while lab.now() < known {
+            assert!(lab.machine.session(old).is_some(), "it may have read this, and promised it");
+            renew_for(&mut lab, 30, again, goes_on_telling.then_some(old));
+        }
+        renew_for(&mut lab, 3 * u64::from(VALID_SECS), again, goes_on_telling.then_some(old));
+        assert_eq!(lab.machine.session(old).is_some(), goes_on_telling);
+    }
 }
 
 #[test]
