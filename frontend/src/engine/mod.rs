@@ -327,9 +327,7 @@ impl Engine {
     /// Detects whether the process was paused. For a shell that keeps to [`Engine::next_deadline`]: call it with each
     /// new reading of the clock, before any other input.
     pub fn woke(&mut self, now: LocalTime) {
-        if self.leases.has_stood_still(now) {
-            self.leases.catch_up(now);
-        }
+        self.leases.woke(now);
     }
 
     /// Begins a batch of replies (R4).

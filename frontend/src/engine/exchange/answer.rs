@@ -12,7 +12,7 @@ use super::held::ReplyTerms;
 use super::options::OptionSet;
 use super::parked::Waiting;
 use super::plan::{IaAnswer, Plan};
-use super::second_best::{Deferral, may_change_server, served};
+use super::second_best::{may_change_server, served};
 use super::turn::other_servers;
 use super::{
     confirm, decline, fixed, legacy, rebind, register, release, renew, reply, request, solicit, traced,
@@ -122,12 +122,10 @@ impl<S: ReplySink> Desk<'_, S> {
         }
         self.leases.reply_begin();
         let before = self.trace.event().is_some().then(|| traced::before(&cx, self.leases));
-        let mut planned = plan(&cx, self.leases);
-        if cx.deferral.get() == Deferral::Deferred
-            && (cause == Some(Cause::SeenAgain) || !cx.was_parked && self.was_deferred_before(&cx))
-        {
-            cx.deferral.set(Deferral::Over);
-            planned = plan(&cx, self.leases);
+        cx.leaves_first_copy = !self.leases.has_read_what_it_missed() && self.is_first_copy(&cx, cause);
+        let planned = plan(&cx, self.leases);
+        if cx.leaves_first_copy && matches!(planned, Err(Discard::UnrecordedLease)) {
+            self.left_first_copy(&cx);
         }
         if self.leases.awaited_ranges() != [None; 2] {
             return Err(Discard::RangePending);
@@ -267,7 +265,7 @@ impl<S: ReplySink> Desk<'_, S> {
             claims_left: Cell::new((!occasion.is_decided()).then_some(CLAIMS_PER_MESSAGE)),
             nothing_left: Default::default(),
             was_parked: occasion != Occasion::Arrived,
-            deferral: Cell::default(),
+            leaves_first_copy: false,
         }
     }
 }
@@ -298,7 +296,7 @@ fn plan(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, Discard> {
         MessageKind::Rebind => rebind::answer(cx, leases),
         MessageKind::Release => release::answer(cx, leases),
         MessageKind::Decline => decline::answer(cx, leases),
-        MessageKind::Confirm => confirm::answer(cx, leases),
+        MessageKind::Confirm => confirm::answer(cx),
         // The answer holds nothing but the options asked for, so it is given even past the end of autonomy (SV-351,
         // FO-911).
         MessageKind::InformationRequest => Ok(Plan::reply()),

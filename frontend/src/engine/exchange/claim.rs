@@ -112,7 +112,7 @@ impl<S: ReplySink> Desk<'_, S> {
                 let is_left = matches!(occasion, Occasion::JudgedAnew(_));
                 let relay = relay.map(|_| packet.source.to_bits());
                 let mut turn = self.turn_of(at, speaker.octets(), relay);
-                let apart_since = self.leases.apart_since(turn.partner);
+                let apart_since = self.leases.apart_since(self.now, turn.partner);
                 turn.offered = self.offered_by(at, turn.partner, message);
                 turn.offered_apart = self.is_offered_apart(
                     at,

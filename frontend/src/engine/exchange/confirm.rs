@@ -7,19 +7,18 @@
 use super::context::{Context, names};
 use super::legacy;
 use super::plan::{Plan, Status};
-use super::second_best::defer_to_partner;
+use super::second_best::leave_first_copy;
 use crate::codec::{Discard, IaKind};
-use crate::engine::leases::Leases;
 
 /// Plans the answer to a Confirm.
-pub(super) fn answer(cx: &Context<'_, '_>, leases: &Leases) -> Result<Plan, Discard> {
+pub(super) fn answer(cx: &Context<'_, '_>) -> Result<Plan, Discard> {
     if cx.link.prefixes.is_empty() {
         return Err(Discard::UnknownLinkConfirm);
     }
     let mut status = None;
     for prefix in cx.message.ias_of(IaKind::Na).flat_map(names).chain(legacy::named(cx)) {
         if cx.is_off_link(prefix) {
-            defer_to_partner(cx, leases)?;
+            leave_first_copy(cx)?;
             status = Some(Status::NOT_ON_LINK);
             break;
         }

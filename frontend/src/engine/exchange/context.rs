@@ -77,8 +77,8 @@ pub(super) struct Context<'a, 'm> {
     pub(super) may_wait: bool,
     /// The message was parked for a while. Its client may have sent others since.
     pub(super) was_parked: bool,
-    /// Whether the message is left to a partner that may know more.
-    pub(super) deferral: Cell<super::second_best::Deferral>,
+    /// The partner may know more, and the client will send again. So the message is not answered out of ignorance.
+    pub(super) leaves_first_copy: bool,
 }
 
 impl<'a> Context<'a, '_> {

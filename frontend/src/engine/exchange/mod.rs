@@ -43,6 +43,7 @@ mod parked;
 mod plan;
 mod pools;
 mod rebind;
+mod recent;
 mod reconfigure;
 mod register;
 mod release;
@@ -88,8 +89,8 @@ pub(super) struct Exchange {
     /// Clients that may have an offer of a partner that this frontend cannot hear of.
     offers_apart: OffersApart,
     left_clients: second_best::LeftClients,
-    /// The messages that were deferred to the partner.
-    deferred: second_best::LeftClients,
+    /// When the first copies of messages were left to a partner that may know more, by the messages' keys.
+    first_copies: recent::Recent<LocalTime>,
     newcomers: Newcomers,
     rates: Rates,
     reconfigures: Reconfigures,
@@ -106,7 +107,7 @@ impl Exchange {
             heard: HeardOnLinks::default(),
             offers_apart: OffersApart::default(),
             left_clients: second_best::LeftClients::default(),
-            deferred: second_best::LeftClients::default(),
+            first_copies: recent::Recent::default(),
             newcomers: Newcomers::default(),
             rates: Rates::default(),
             reconfigures: Reconfigures::default(),

@@ -7,10 +7,10 @@
 //! given two leases. A client that solicited before contact was lost is answered at once. If a client solicits again
 //! after its Request was left to the partner, the partner has its lease and gets a head start.
 //!
-//! Owns the set of these clients, by hash. Does not know who is cut off. Bound: two generations of [`CLIENTS_MAX`]
-//! clients for each relationship; beyond that, the oldest are forgotten and answered at once.
+//! Owns the set of these clients, by hash. Does not know who is cut off. The set of each relationship is bounded: the
+//! oldest clients are forgotten, and answered at once.
 
-use hashbrown::HashMap;
+use super::recent::Recent;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::words::RelationshipId;
 use std::collections::BTreeMap;
@@ -21,17 +21,16 @@ use std::time::Duration;
 const LEFT_FOR: Duration = Duration::from_secs(5);
 /// A client sends its Request within this time after the Advertise. Some wait a second for better offers.
 const REQUESTED_WITHIN: Duration = Duration::from_secs(3);
-const CLIENTS_MAX: usize = 16_384;
 
 /// The clients of all relationships.
 #[derive(Debug, Default)]
 pub(super) struct OffersApart(BTreeMap<RelationshipId, Clients>);
 
-/// The clients of one relationship in two generations; `late` is the newer. Each has the time of its first Request.
+/// The clients of one relationship.
 #[derive(Debug, Default)]
 struct Clients {
-    late: HashMap<u64, Option<LocalTime>>,
-    early: HashMap<u64, Option<LocalTime>>,
+    /// The time of each client's first Request since it solicited.
+    requested: Recent<Option<LocalTime>>,
     /// Until then a Request that was left to the partner may still be parked.
     parked_until: LocalTime,
 }
@@ -46,16 +45,12 @@ impl OffersApart {
 
     /// Whether a client has requested an address of the partner since it last solicited.
     pub(super) fn chose_partner(&self, relationship: RelationshipId, client: u64) -> bool {
-        let known = self
-            .0
-            .get(&relationship)
-            .and_then(|all| all.late.get(&client).or_else(|| all.early.get(&client)));
-        known.is_some_and(Option::is_some)
+        self.0.get(&relationship).and_then(|all| all.requested.get(client)).is_some_and(Option::is_some)
     }
 
     /// Notes that a client solicits while the partners are out of touch.
     pub(super) fn solicits(&mut self, relationship: RelationshipId, client: u64) {
-        self.0.entry(relationship).or_default().add(client, None);
+        self.0.entry(relationship).or_default().requested.note(client, None);
     }
 
     /// Whether a Request for an address of the partner is left to the partner. `since`: when the two lost touch.
@@ -68,23 +63,14 @@ impl OffersApart {
     ) -> bool {
         let clients = self.0.entry(relationship).or_default();
         clients.parked_until = now + LEFT_FOR;
-        if let Some(first) = clients.late.get_mut(&client).or_else(|| clients.early.get_mut(&client)) {
+        if let Some(first) = clients.requested.get_mut(client) {
             return now.saturating_since(*first.get_or_insert(now)) < LEFT_FOR;
         }
         let is_offered_since = now.saturating_since(since) >= REQUESTED_WITHIN;
         if is_offered_since {
-            clients.add(client, Some(now));
+            clients.requested.note(client, Some(now));
         }
         is_offered_since
-    }
-}
-
-impl Clients {
-    fn add(&mut self, client: u64, first_request: Option<LocalTime>) {
-        if self.late.len() >= CLIENTS_MAX {
-            self.early = std::mem::take(&mut self.late);
-        }
-        self.late.insert(client, first_request);
     }
 }
 
@@ -108,15 +94,5 @@ mod tests {
         assert!(offers.leaves(at(8000), at(7900), one, 7), "it begins anew");
         offers.forget(at(13_000), one);
         assert!(!offers.chose_partner(one, 7) && !offers.leaves(at(13_000), at(12_900), one, 7));
-    }
-
-    #[test]
-    fn the_oldest_clients_are_forgotten() {
-        let (one, at) = (RelationshipId(1), LocalTime::from_millis(1));
-        let mut offers = OffersApart::default();
-        (0..3 * CLIENTS_MAX as u64).for_each(|client| offers.solicits(one, client));
-        let clients = &offers.0[&one];
-        assert!(clients.late.len() + clients.early.len() <= 2 * CLIENTS_MAX);
-        assert!(!offers.leaves(at, at, one, 0) && offers.leaves(at, at, one, 3 * CLIENTS_MAX as u64 - 1));
     }
 }

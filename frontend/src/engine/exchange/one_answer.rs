@@ -88,14 +88,14 @@ impl<S: ReplySink> Desk<'_, S> {
                 && offers.chose_partner(relationship, client);
         };
         if message.kind == MessageKind::Solicit {
+            let chose_partner = offers.chose_partner(relationship, client);
             // One that waited here since before the loss may have an offer from the partner that is gone.
             if is_new {
-                let chose_partner = offers.chose_partner(relationship, client);
                 offers.solicits(relationship, client);
-                return chose_partner && !ias_of(at.link_id(), message).any(|ia| self.leases.has_lease(ia));
             }
-        } else if offered == Some(OfferedBy::Partner) && offers.leaves(self.now, since, relationship, client)
-        {
+            return chose_partner && !ias_of(at.link_id(), message).any(|ia| self.leases.has_lease(ia));
+        }
+        if offered == Some(OfferedBy::Partner) && offers.leaves(self.now, since, relationship, client) {
             return !named_by_ia(at.link_id(), message).any(|(ia, prefix)| self.may_offer_again(ia, prefix));
         }
         false

@@ -13,7 +13,7 @@ use super::giving::{
 };
 use super::listed::{ListedLease, extend_recorded, judge};
 use super::plan::{IaAnswer, IaOutcome, Line, Plan, Status};
-use super::second_best::defer_to_partner;
+use super::second_best::leave_first_copy;
 use crate::codec::{Discard, Ia};
 use crate::engine::leases::{IaRef, Known, Leases, NoLease, Wanted};
 use leasehold_proto::lease::LeaseState;
@@ -46,7 +46,7 @@ pub(super) fn extend_all(
     plan.wait_for_store()?;
     // Dhcpcd takes the first Reply, and forgets any IA that is missing from it.
     if plan.ias.iter().any(|ia| ia.outcome == IaOutcome::LeftAlone(Discard::UnrecordedLease)) {
-        defer_to_partner(cx, leases)?;
+        leave_first_copy(cx)?;
     }
     plan.withdraw_what_ends();
     Ok(plan)

@@ -11,7 +11,7 @@ use super::giving::{
     rest_of,
 };
 use super::plan::{IaAnswer, Line, Plan, Status};
-use super::second_best::defer_to_partner;
+use super::second_best::leave_first_copy;
 use crate::codec::{Discard, Ia, IaKind, MessageKind};
 use crate::engine::leases::{Given, Known, Leases, NoLease};
 use leasehold_proto::words::Prefix;
@@ -24,8 +24,8 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
     // In a Solicit the address is only a hint. After NotOnLink, dhcpcd would repeat its Solicit for ever.
     let is_asked = cx.message.kind == MessageKind::Request;
     let is_off_link = |ia: &Ia<'_>| is_asked && names(ia).any(|prefix| cx.is_off_link(prefix));
-    if !leases.has_read_what_it_missed() && cx.message.ias.iter().any(is_off_link) {
-        defer_to_partner(cx, leases)?;
+    if cx.leaves_first_copy && cx.message.ias.iter().any(is_off_link) {
+        leave_first_copy(cx)?;
     }
     for ia in &cx.message.ias {
         plan.ias.push(if is_off_link(ia) {

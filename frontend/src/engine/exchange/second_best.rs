@@ -11,8 +11,8 @@ use super::desk::Desk;
 use super::plan::Plan;
 use super::turn::is_mine;
 use crate::codec::{ClientMessage, Discard, MessageKind};
-use crate::engine::ReplySink;
 use crate::engine::leases::{Leases, NoLease, Service};
+use crate::engine::{Cause, ReplySink};
 use hashbrown::HashMap;
 use leasehold_proto::network::Answering;
 use leasehold_proto::time::LocalTime;
@@ -46,7 +46,7 @@ impl LeftClients {
             self.since.retain(|_, since| now < *since + ONCE_IN);
             self.next_sweep = now + RENEWALS_LEFT;
         }
-        if self.since.len() >= CLIENTS_MAX {
+        if self.since.len() >= CLIENTS_MAX && !self.since.contains_key(&client) {
             return Duration::MAX;
         }
         now.saturating_since(*self.since.entry(client).or_insert(now))
@@ -79,12 +79,25 @@ impl<S: ReplySink> Desk<'_, S> {
             && self.exchange.left_clients.waited(self.now, client, message) < patience
     }
 
-    /// Whether an earlier copy of this message was deferred to the partner. Some clients always send an Elapsed Time of 0.
+    /// Whether a message is a first copy that a partner can answer. Some clients always send an Elapsed Time of 0, so
+    /// the copies that were left are noted.
     #[cold]
-    pub(super) fn was_deferred_before(&mut self, cx: &Context<'_, '_>) -> bool {
+    pub(super) fn is_first_copy(&self, cx: &Context<'_, '_>, cause: Option<Cause>) -> bool {
+        let left_at = self.exchange.first_copies.get(message_key(cx.client_hash, cx.message));
+        let came_again = !cx.was_parked && left_at.is_some_and(|at| self.now >= *at + COPY_WITHIN);
+        cx.relationship.secondary.is_some()
+            && cx.message.elapsed_ms() == 0
+            && cause != Some(Cause::SeenAgain)
+            && !came_again
+    }
+
+    /// Notes that the first copy of a message was left to the partner.
+    #[cold]
+    pub(super) fn left_first_copy(&mut self, cx: &Context<'_, '_>) {
         let key = message_key(cx.client_hash, cx.message);
-        // A table that is full knows nothing of the message.
-        (COPY_WITHIN..Duration::MAX).contains(&self.exchange.deferred.waited(self.now, key, cx.message))
+        if self.exchange.first_copies.get(key).is_none() {
+            self.exchange.first_copies.note(key, self.now);
+        }
     }
 
     /// Whether a partial offer is still held back for another server. Some clients always send an Elapsed Time of 0.
@@ -113,25 +126,10 @@ pub(super) fn may_change_server(cx: &Context<'_, '_>, leases: &Leases, plan: &Pl
             .any(|(_, lease)| cx.answers_for(&lease))
 }
 
-/// What [`defer_to_partner`] did with a message, or is to do.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Deferral {
-    #[default]
-    Possible,
-    Deferred,
-    /// An earlier copy was deferred.
-    Over,
-}
-
 /// For an answer that rests on not knowing a lease or a prefix of the link.
 ///
 /// Errors: this frontend is cut off, and it is the client's first copy. The partner may know more, and its Reply must not
 /// lose a race against this one. The next copy is answered.
-pub(super) fn defer_to_partner(cx: &Context<'_, '_>, leases: &Leases) -> Result<(), Discard> {
-    let may_know_less = cx.relationship.secondary.is_some() && !leases.has_read_what_it_missed();
-    if may_know_less && cx.message.elapsed_ms() == 0 && cx.deferral.get() != Deferral::Over {
-        cx.deferral.set(Deferral::Deferred);
-        return Err(Discard::UnrecordedLease);
-    }
-    Ok(())
+pub(super) fn leave_first_copy(cx: &Context<'_, '_>) -> Result<(), Discard> {
+    if cx.leaves_first_copy { Err(Discard::UnrecordedLease) } else { Ok(()) }
 }

@@ -94,17 +94,18 @@ impl Leases {
         self.partners.service(frontend, link, relay)
     }
 
-    /// Since when this frontend and a partner are out of touch, because one of them is cut off from the store or gone.
-    /// `None` while they are in touch.
+    /// Since when this frontend and a partner are out of touch, because one of them is cut off from the store or gone,
+    /// or this process stood still. `None` while they are in touch.
     #[must_use]
     #[inline]
-    pub fn apart_since(&self, partner: Option<&FrontendId>) -> Option<LocalTime> {
-        if self.partners.lost_since.is_empty() && self.partners.cut_off_since.is_none() {
+    pub fn apart_since(&self, now: LocalTime, partner: Option<&FrontendId>) -> Option<LocalTime> {
+        let stood_still = self.stood_still_since(now);
+        if self.partners.lost_since.is_empty() && self.partners.cut_off_since.or(stood_still).is_none() {
             return None;
         }
         let partner = partner?;
         let lost = self.partners.lost_since.get(partner).copied();
-        lost.into_iter().chain(self.partners.cut_off_since).min()
+        lost.into_iter().chain(self.partners.cut_off_since).chain(stood_still).min()
     }
 
     /// The same for this frontend itself.

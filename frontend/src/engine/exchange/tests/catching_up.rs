@@ -1,10 +1,10 @@
 //! A frontend that was away reads what its partner did before it gives a first lease.
 
 use super::fixed::{host, reserve};
-use super::lab::{LAN, SERVER_DUID, checked, network, prefix};
+use super::lab::{ADDRESSES, LAN, SERVER_DUID, checked, network, prefix};
 use super::message::{DUID, relayed};
 use super::{Lab, Msg};
-use crate::codec::wire::msg;
+use crate::codec::wire::{msg, opt};
 use leasehold_proto::host::{Access, FixedBounds, Host, HostEvent, Reservation};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::session::{StoreEvent, ToStore};
@@ -184,7 +184,7 @@ fn cut_off_a_frontend_leaves_a_first_copy_to_its_partner_if_that_may_know_more()
 }
 
 #[test]
-fn cut_off_a_frontend_defers_first_copies_however_many_there_are() {
+fn cut_off_a_frontend_leaves_first_copies_however_many_there_are() {
     let mut lab = Lab::new();
     lab.engine.disconnected(lab.now);
     for client in 0..17_000_u16 {
@@ -192,6 +192,38 @@ fn cut_off_a_frontend_defers_first_copies_however_many_there_are() {
         assert!(
             lab.send(Msg::bare(msg::CONFIRM).client(&duid).na(1, &["2001:db8:77::1"])).is_none(),
             "{client}"
+        );
+    }
+    let confirm = || Msg::bare(msg::CONFIRM).client(DUID).na(1, &["2001:db8:77::1"]);
+    assert!(lab.send(confirm()).is_none() && lab.wait(1000).is_empty());
+    assert!(lab.send(confirm()).is_some(), "the second copy of a client whose Elapsed Time stays 0");
+}
+
+/// The partner was cut off from the store and served the client. This frontend reads of that after its socket.
+#[test]
+fn what_a_cut_off_partner_served_while_the_process_stood_still_is_left_to_it() {
+    for (rapid_commit, loses_connection) in [(false, false), (true, false), (false, true)] {
+        let mut wire = network();
+        wire.links[0].rapid_commit = true;
+        let mut lab = Lab::with("fe-a", wire);
+        lab.range(ADDRESSES, 8, Some("fe-b"), false);
+        stand_still(&mut lab, 2000);
+        let solicit = Msg::solicit().na(1, &[]);
+        assert!(lab.send(if rapid_commit { solicit.opt(opt::RAPID_COMMIT, &[]) } else { solicit }).is_none());
+        assert!(lab.send(Msg::request().na(1, &[PARTNERS])).is_none());
+        let mut answers = Vec::new();
+        if loses_connection {
+            lab.engine.disconnected(lab.now);
+            answers.extend(lab.resume());
+        }
+        answers.extend(lab.liveness("fe-b", false));
+        answers.extend(lab.commit());
+        answers.extend(lab.wait(2000));
+        assert_eq!(answers.len(), 0, "{rapid_commit} {loses_connection}");
+        lab.wait(5000);
+        assert!(
+            lab.send(Msg::request().na(1, &[PARTNERS]).elapsed_ms(7000)).is_some(),
+            "the partner is dead"
         );
     }
 }

@@ -20,6 +20,8 @@ const STOOD_STILL_AFTER: Duration = Duration::from_millis(500);
 pub(super) struct CatchingUp {
     batch: UpdateSeq,
     until: LocalTime,
+    /// Since when the process has read nothing of its partner, if it stood still.
+    stood_still_since: Option<LocalTime>,
 }
 
 impl Leases {
@@ -27,14 +29,25 @@ impl Leases {
     pub(in crate::engine) fn catch_up(&mut self, now: LocalTime) {
         if self.connection.is_welcomed() {
             let (batch, until) = (self.session.next_sequence(), now + CATCH_UP_WITHIN);
-            self.session.catching_up = Some(CatchingUp { batch, until });
+            let stood_still_since = self.stood_still_since(now);
+            self.session.catching_up = Some(CatchingUp { batch, until, stood_still_since });
         }
     }
 
-    /// Whether this process has not run for so long that its partner may have taken over.
-    pub(in crate::engine) fn has_stood_still(&self, now: LocalTime) -> bool {
+    /// Begins to catch up if this process has not run for so long that its partner may have taken over.
+    pub(in crate::engine) fn woke(&mut self, now: LocalTime) {
         let due = self.connection.heartbeat_at();
-        due != LocalTime::ZERO && now.saturating_since(due) >= STOOD_STILL_AFTER
+        if due != LocalTime::ZERO && now.saturating_since(due) >= STOOD_STILL_AFTER {
+            self.catch_up(now);
+            if let Some(wait) = &mut self.session.catching_up {
+                wait.stood_still_since = Some(due);
+            }
+        }
+    }
+
+    /// Since when the process stood still, as long as it has not read what the store said of its partner meanwhile.
+    pub(in crate::engine::leases) fn stood_still_since(&self, now: LocalTime) -> Option<LocalTime> {
+        self.session.catching_up.filter(|wait| now < wait.until)?.stood_still_since
     }
 
     pub(in crate::engine) fn is_catching_up(&self, now: LocalTime) -> bool {
