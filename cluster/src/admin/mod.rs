@@ -1,9 +1,10 @@
 //! `leasehold admin`: looks into a running cluster and changes its network configuration.
 //!
-//! Has the arguments, and prints the answers of the store's `Admin` service for people and for programs ([`view`],
+//! Asks the store, and prints the answers of its `Admin` service for people and for programs ([`view`],
 //! [`table`]). [`connect`] finds a node that answers, and the leader. Octets that clients control are printed as
 //! hexadecimal digits or escaped. Reconfigure keys are never printed (SEC-07).
 
+mod arguments;
 mod client;
 pub mod connect;
 mod hosts;
@@ -19,215 +20,17 @@ mod view;
 mod tests;
 
 use std::net::Ipv6Addr;
-use std::path::PathBuf;
 
-use clap::{Args, Subcommand, ValueEnum};
 use leasehold_proto::tls::{SecurityConfig, TlsFiles};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Duid, Prefix};
 use serde::Serialize;
 
-use crate::config::{AdminProfile, is_loopback, peer_address};
+use crate::config::{AdminProfile, is_loopback};
 use crate::exit::{ExitKind, Failure};
 use crate::output;
+pub use arguments::AdminCommand;
+use arguments::{Action, FrontendAction, LeaseAction, Output};
 use connect::{AdminError, StoreAccess};
-
-/// Arguments of `leasehold admin`.
-#[derive(Args, Debug)]
-pub struct AdminCommand {
-    /// Profile with [admin] and [tls], instead of --store and certificates.
-    #[arg(short = 'c', long, global = true, value_name = "FILE")]
-    config: Option<PathBuf>,
-    /// A store node, as store-1:7547; may be repeated.
-    #[arg(long, global = true, value_name = "ADDR:PORT", conflicts_with = "config", value_parser = peer_address)]
-    store: Vec<String>,
-    /// File with the cluster's authority.
-    #[arg(long, global = true, value_name = "FILE", conflicts_with = "config")]
-    ca: Option<PathBuf>,
-    /// File with the administrator's certificate.
-    #[arg(long, global = true, value_name = "FILE", conflicts_with = "config")]
-    cert: Option<PathBuf>,
-    /// File with its private key.
-    #[arg(long, global = true, value_name = "FILE", conflicts_with = "config")]
-    key: Option<PathBuf>,
-    /// File with the authority's revocation list.
-    #[arg(long, global = true, value_name = "FILE", conflicts_with = "config")]
-    crl: Option<PathBuf>,
-    /// Plain text; loopback addresses only.
-    #[arg(long, global = true, conflicts_with_all = ["config", "ca", "cert", "key", "crl"])]
-    insecure_loopback: bool,
-    /// How to print.
-    #[arg(long, global = true, value_enum, default_value_t = Output::Table)]
-    output: Output,
-    /// Take what the node asked knows, which may be old; also answered without a quorum.
-    #[arg(long, global = true)]
-    stale: bool,
-    #[command(subcommand)]
-    action: Action,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Output {
-    /// For people.
-    Table,
-    /// For programs; field names are stable.
-    Json,
-}
-
-#[derive(Debug, Subcommand)]
-enum Action {
-    /// The cluster at a glance.
-    Status,
-    /// Leases, all or some.
-    Leases(LeaseFilter),
-    /// The lease of an address, or of the delegated prefix that it lies in.
-    #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
-    Lease {
-        /// The address; a prefix may be written as it is listed.
-        #[arg(value_parser = parse_lease, required = true)]
-        address: Option<Ipv6Addr>,
-        #[command(subcommand)]
-        action: Option<LeaseAction>,
-    },
-    /// Addresses that clients chose themselves and registered (RFC 9686).
-    Registrations(RegistrationFilter),
-    /// Hosts with fixed addresses and prefixes: list, add, remove, import, export.
-    Hosts(Box<hosts::HostsCommand>),
-    /// Who owns which ranges.
-    Ranges {
-        /// Of this pool only.
-        #[arg(long)]
-        pool: Option<String>,
-    },
-    /// How pools stand: granted, closed and until when, free, leased.
-    Pools,
-    /// Frontends and their sessions.
-    Frontends,
-    /// Drains a frontend, or declares it down.
-    #[command(subcommand)]
-    Frontend(FrontendAction),
-    /// What reconciliation found: one address of two clients, two addresses of one binding.
-    Conflicts {
-        /// Only those of a higher number.
-        #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
-        after: u64,
-    },
-    /// What the leader saw since it leads: states of relationships, operators' acts.
-    Events {
-        /// Only those of a higher number.
-        #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
-        after: u64,
-    },
-    /// Has clients come: asks those that accepted Reconfigure and have a lease.
-    Reconfigure(reconfigure::ReconfigureCommand),
-    /// One client's messages, live: what came, what was decided, and why.
-    Trace(trace::TraceArguments),
-    /// Store nodes.
-    Nodes,
-    /// The network configuration, and its earlier versions.
-    #[command(subcommand)]
-    Network(network::NetworkAction),
-}
-
-#[derive(Args, Debug)]
-struct LeaseFilter {
-    /// Of this client: its DUID in hexadecimal, with colons, dashes or neither.
-    #[arg(long, value_parser = client::parse_duid)]
-    duid: Option<Duid>,
-    /// On this link.
-    #[arg(long)]
-    link: Option<String>,
-    /// From this pool.
-    #[arg(long)]
-    pool: Option<String>,
-    /// In this state.
-    #[arg(long, value_enum)]
-    state: Option<StateFilter>,
-    /// List at most this number of leases.
-    #[arg(long, default_value_t = 0, hide_default_value = true)]
-    limit: u32,
-}
-
-#[derive(Args, Debug)]
-struct RegistrationFilter {
-    /// Of this client: its DUID in hexadecimal, with colons, dashes or neither.
-    #[arg(long, value_parser = client::parse_duid)]
-    duid: Option<Duid>,
-    /// On this link.
-    #[arg(long)]
-    link: Option<String>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum StateFilter {
-    Active = v1::LeaseState::Active as isize,
-    Expired = v1::LeaseState::Expired as isize,
-    Released = v1::LeaseState::Released as isize,
-    PendingFree = v1::LeaseState::PendingFree as isize,
-    Free = v1::LeaseState::Free as isize,
-    FreeBackup = v1::LeaseState::FreeBackup as isize,
-    Abandoned = v1::LeaseState::Abandoned as isize,
-    Reset = v1::LeaseState::Reset as isize,
-}
-
-#[derive(Debug, Subcommand)]
-enum LeaseAction {
-    /// End a lease, also if a frontend that never comes back holds it for ever. If its client still uses the address,
-    /// the address may get two owners.
-    Free {
-        /// The address; a prefix may be written as it is listed.
-        #[arg(value_parser = parse_with_length)]
-        address: (Ipv6Addr, u32),
-        /// Required: you have made sure that nobody uses the address.
-        #[arg(long)]
-        i_made_sure: bool,
-    },
-}
-
-#[derive(Debug, Subcommand)]
-enum FrontendAction {
-    /// Have it hand everything back and leave its clients to its partners; until `undrain`.
-    Drain {
-        /// Its name.
-        frontend: String,
-    },
-    /// Let it serve again.
-    Undrain {
-        /// Its name.
-        frontend: String,
-    },
-    /// Say that it is down: its ranges open as soon as its last promises are over. If it lives and is only cut off, an
-    /// address may get two owners.
-    DeclareDown {
-        /// Its name.
-        frontend: String,
-        /// Required: you have made sure that it does not run, or cannot reach any client.
-        #[arg(long)]
-        i_made_sure: bool,
-    },
-    /// Say that it never comes back: declares it down, and has it forgotten. It must not be configured any more.
-    Remove {
-        /// Its name.
-        frontend: String,
-        /// Required: you have made sure that it does not run, or cannot reach any client.
-        #[arg(long)]
-        i_made_sure: bool,
-    },
-    /// Take a declaration back, before anything followed from it.
-    WithdrawDown {
-        /// Its name.
-        frontend: String,
-    },
-}
-
-/// Reads an address, or the prefix that begins with it.
-fn parse_lease(text: &str) -> Result<Ipv6Addr, String> {
-    let address = match text.parse::<Prefix>() {
-        Ok(prefix) => Ok(Ipv6Addr::from_bits(prefix.bits())),
-        Err(_) => text.parse(),
-    };
-    address.map_err(|_| "write an IPv6 address, or a prefix as `leases` lists it".to_owned())
-}
 
 /// Runs `leasehold admin`.
 ///
@@ -288,12 +91,6 @@ fn security(command: &AdminCommand) -> Result<SecurityConfig, String> {
         })),
         _ => Err("give --ca, --cert and --key (made by `leasehold certs issue --role admin`), or a profile with -c FILE".into()),
     }
-}
-
-/// An address, and the prefix length after it; 0 if there is none.
-fn parse_with_length(text: &str) -> Result<(Ipv6Addr, u32), String> {
-    let length = text.split_once('/').and_then(|(_, length)| length.trim().parse().ok());
-    Ok((parse_lease(text)?, length.unwrap_or(0)))
 }
 
 async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Failure> {

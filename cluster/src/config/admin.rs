@@ -8,8 +8,9 @@ use leasehold_proto::tls::{SecurityConfig, TlsFiles};
 use serde::Serialize;
 
 use super::common::{peer_address, read_security, security_text};
-use super::document::{Located, Table, parse};
+use super::document::{Located, Table};
 use super::error::{ConfigErrors, Problems, Source};
+use super::syntax::parse;
 
 /// A checked profile.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -12,8 +12,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use leasehold_proto::identity::Role;
 use leasehold_proto::tls::{Material, SecurityConfig, TlsError, TlsFiles};
 
-use super::document::{Table, parse};
+use super::document::Table;
 use super::error::{Problems, Source};
+use super::syntax::parse;
 use super::{AnyConfig, FrontendFile, StoreFile};
 
 /// A certificate that ends in fewer days than this should be replaced.

@@ -4,7 +4,7 @@
 //! used for reading, because it stops at the first error. If a reader returns `None` for a required key, it has noted a
 //! problem.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use leasehold_proto::options::catalogue::by_name;
 use leasehold_proto::words::nearest;
@@ -12,10 +12,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::error::Problems;
-use super::odd;
-use super::outline::{Known, Shape};
-use super::source::Source;
-use super::twice;
+use super::outline::{KnownKey, Shape};
 
 /// The tables that only one kind of file has, and whose file that is.
 const KINDS: [(&str, &str); 4] = [
@@ -33,89 +30,13 @@ pub(crate) struct Located<T> {
     pub(crate) at: usize,
 }
 
-/// Parses a file's text, and notes syntax errors.
-pub(crate) fn parse<'s>(problems: &Problems<'s>) -> Option<Spanned<DeTable<'s>>> {
-    let source = problems.source;
-    let (table, errors) = DeTable::parse_recoverable(&source.text);
-    let mut explained = BTreeSet::new();
-    for error in &errors {
-        let offset = error.span().map_or(0, |span| span.start);
-        match cause(source, offset) {
-            // One message for a line is enough: its other errors follow from this cause.
-            Some(cause) => {
-                if explained.insert(source.line(offset)) {
-                    problems.add(offset, "", cause);
-                }
-            }
-            None if error.message() == "duplicate key" => {
-                let (at, message) = twice::explain(source, offset);
-                problems.add(at, "", message);
-            }
-            None => problems.add(offset, "", format!("is not TOML: {}", error.message())),
-        }
-    }
-    if !errors.is_empty() {
-        return None;
-    }
-    for (at, octet) in undecoded_values(source, table.get_ref()) {
-        problems.add(at, "", source.undecoded_message(at, octet));
-    }
-    Some(table)
-}
-
-/// The cause of a syntax error that its author cannot see in the line.
-fn cause(source: &Source, offset: usize) -> Option<String> {
-    let (begin, line) = source.line_at(offset);
-    let in_line = |(at, _): &&(usize, u8)| (begin..=begin + line.len()).contains(at);
-    if let Some((at, octet)) = source.undecoded.iter().find(in_line) {
-        return Some(source.undecoded_message(*at, *octet));
-    }
-    if line.trim_start().starts_with("```") {
-        return Some(
-            "is the mark around an example, which does not belong to it: delete this line".to_owned(),
-        );
-    }
-    let (column, odd) = odd::in_line(line)?;
-    Some(format!("is not TOML: column {column} has {odd}"))
-}
-
-/// Octets inside keys and values that are not UTF-8. In comments they do no harm.
-fn undecoded_values(source: &Source, root: &DeTable<'_>) -> Vec<(usize, u8)> {
-    let mut found = Vec::new();
-    if source.undecoded.is_empty() {
-        return found;
-    }
-    let mut look = |text: &str, span: std::ops::Range<usize>| {
-        let first = source.undecoded.partition_point(|(at, _)| *at < span.start);
-        let inside = source.undecoded.get(first).filter(|(at, _)| span.contains(at));
-        found.extend(inside.filter(|_| text.contains(char::REPLACEMENT_CHARACTER)));
-    };
-    let mut tables = vec![root];
-    let mut values = Vec::new();
-    while let Some(table) = tables.pop() {
-        for (key, value) in table.iter() {
-            look(key.get_ref(), key.span());
-            values.push(value);
-        }
-        while let Some(value) = values.pop() {
-            match value.get_ref() {
-                DeValue::String(text) => look(text, value.span()),
-                DeValue::Array(items) => values.extend(items.iter()),
-                DeValue::Table(table) => tables.push(table),
-                _ => {}
-            }
-        }
-    }
-    found
-}
-
 /// One table of the document.
 pub(crate) struct Table<'d> {
     path: String,
     /// Where the table begins in the file.
     pub(crate) at: usize,
     entries: BTreeMap<&'d str, (usize, &'d Spanned<DeValue<'d>>)>,
-    known: Vec<Known>,
+    known: Vec<KnownKey>,
     problems: &'d Problems<'d>,
 }
 
@@ -169,7 +90,7 @@ impl<'d> Table<'d> {
     /// next.
     pub(crate) fn knows(&mut self, key: &'static str, shape: Shape, is_required: bool) {
         if self.known.iter().all(|known| known.key != key) {
-            self.known.push(Known { key, shape, is_required });
+            self.known.push(KnownKey { key, shape, is_required });
         }
     }
 

@@ -8,7 +8,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use super::odd;
-use super::outline::{Known, Outline};
+use super::outline::{KnownKey, Outline};
 pub(crate) use super::source::Source;
 
 /// An error in a file, shown as `FILE:LINE: FIELD: MESSAGE`, or a warning, shown as `FILE:LINE: warning: FIELD:
@@ -83,7 +83,7 @@ impl<'s> Problems<'s> {
     }
 
     /// Notes the keys that are known in a table.
-    pub(crate) fn outline(&self, path: &str, known: &[Known], is_open: bool) {
+    pub(crate) fn outline(&self, path: &str, known: &[KnownKey], is_open: bool) {
         if let Some(outlines) = &self.outlines {
             outlines.borrow_mut().push(Outline { path: path.to_owned(), known: known.to_vec(), is_open });
         }

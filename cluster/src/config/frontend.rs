@@ -12,8 +12,9 @@ use leasehold_proto::words::FrontendId;
 use serde::Serialize;
 
 use super::common::{LogConfig, name, peer_address, read_log, read_security, security_text};
-use super::document::{Located, Table, parse};
+use super::document::{Located, Table};
 use super::error::{ConfigErrors, Problems, Source};
+use super::syntax::parse;
 
 /// The port of servers and relays. Other ports are for tests only, since clients and relays know just this one.
 const SERVER_PORT: u16 = 547;

@@ -17,6 +17,7 @@ mod outline;
 mod source;
 mod span;
 mod store;
+mod syntax;
 mod twice;
 
 #[cfg(test)]
@@ -42,8 +43,9 @@ pub use store::StoreFile;
 
 use crate::exit::{ExitKind, Failure};
 use crate::output;
-use document::{Table, parse};
+use document::Table;
 use error::{Problems, Source};
+use syntax::parse;
 
 /// Arguments of `leasehold config`.
 #[derive(Args, Debug)]

@@ -32,7 +32,7 @@ pub(crate) enum Shape {
 
 /// A key that the reader of a table knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Known {
+pub(crate) struct KnownKey {
     pub(crate) key: &'static str,
     pub(crate) shape: Shape,
     /// Whether the table must have it.
@@ -44,7 +44,7 @@ pub(crate) struct Known {
 pub(crate) struct Outline {
     /// The table's path in the file, as `link[1].select[2]`.
     pub(crate) path: String,
-    pub(crate) known: Vec<Known>,
+    pub(crate) known: Vec<KnownKey>,
     /// Whether it may have other keys, too.
     pub(crate) is_open: bool,
 }

@@ -2,7 +2,7 @@
 //!
 //! Handles byte order marks, UTF-16, and all kinds of line ends. Octets in no Unicode encoding may come from many code
 //! pages, so they are not guessed at. They are kept as undecoded. Outside comments they are an error
-//! ([`super::document::parse`]).
+//! ([`super::syntax::parse`]).
 
 use std::cell::RefCell;
 use std::fs::File;

@@ -14,9 +14,10 @@ use leasehold_store::service::StoreConfig;
 use serde::Serialize;
 
 use super::common::{LogConfig, address_fault, name, peer_address, read_log, read_security, security_text};
-use super::document::{Located, Table, parse};
+use super::document::{Located, Table};
 use super::error::{ConfigErrors, Problems, Source};
 use super::span::{parse_span, span_text};
+use super::syntax::parse;
 
 /// The content of a store node's file.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::v1;
 use leasehold_proto::words::Prefix;
 
-use crate::load::{HeldLease, Outcome};
+use crate::load::{LeaseAtEnd, Outcome};
 
 /// What was counted and found.
 #[derive(Debug, Default)]
@@ -53,7 +53,7 @@ impl Verdict {
                 verdict.committed_lost.push(prefix.to_string());
             }
         }
-        let mut holders: BTreeMap<Prefix, &HeldLease> = BTreeMap::new();
+        let mut holders: BTreeMap<Prefix, &LeaseAtEnd> = BTreeMap::new();
         for run in runs {
             let report = &run.report;
             let waits = &report.longest_waits;
@@ -102,7 +102,7 @@ impl Verdict {
 }
 
 /// Whether the client holds other addresses (or prefixes), and not this one.
-fn uses_another<'h>(held: impl Iterator<Item = &'h HeldLease>, lease: Prefix, duid: &[u8]) -> bool {
+fn uses_another<'h>(held: impl Iterator<Item = &'h LeaseAtEnd>, lease: Prefix, duid: &[u8]) -> bool {
     let mut theirs = held
         .filter(|held| held.duid == duid && held.prefix.is_address() == lease.is_address())
         .map(|held| held.prefix)
@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn what_its_client_never_took_is_not_lost() {
-        let held = |bits, duid: u8| HeldLease {
+        let held = |bits, duid: u8| LeaseAtEnd {
             duid: vec![duid],
             kind: IaKind::Na,
             iaid: 1,

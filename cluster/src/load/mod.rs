@@ -64,7 +64,7 @@ pub enum LoadError {
 
 /// A lease that a client held when the run ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HeldLease {
+pub struct LeaseAtEnd {
     /// The client's DUID.
     pub duid: Vec<u8>,
     /// Address or prefix.
@@ -81,7 +81,7 @@ pub struct Outcome {
     /// The measurements, and the errors that were found.
     pub report: Report,
     /// The leases that clients hold at the end.
-    pub held: Vec<HeldLease>,
+    pub held: Vec<LeaseAtEnd>,
 }
 
 /// A run on its own thread.
@@ -158,7 +158,7 @@ impl Run {
         let dropped = self.packets.counts().datagrams_dropped_by_kernel;
         let now = leasehold_frontend::io::clock::now();
         let held = generator.clients.iter().flat_map(|client| {
-            client.leases().filter(|(_, lease)| lease.valid_until > now).map(|(kind, lease)| HeldLease {
+            client.leases().filter(|(_, lease)| lease.valid_until > now).map(|(kind, lease)| LeaseAtEnd {
                 duid: client.duid().as_bytes().to_vec(),
                 kind,
                 iaid: client.iaid(),

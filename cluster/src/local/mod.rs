@@ -3,6 +3,7 @@
 //! Writes its files, starts its processes, and ends them when it is dropped. All processes are ordinary ones of this
 //! program, with ordinary files, so whatever works here also works by hand.
 
+mod asking;
 mod layout;
 
 pub use layout::{Layout, LayoutError, Options};
@@ -12,10 +13,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use leasehold_proto::v1;
-
-use crate::admin::connect::{AdminError, StoreAccess};
-use crate::config::{AdminProfile, NetworkConfig};
+use crate::admin::connect::StoreAccess;
+use crate::config::AdminProfile;
 
 /// Why a cluster does not come up, or a process does not do what it is told.
 #[derive(Debug, thiserror::Error)]
@@ -80,8 +79,6 @@ pub struct LocalCluster {
 
 /// The pause between two attempts while something is awaited.
 const POLL: Duration = Duration::from_millis(20);
-/// How long to wait for the store's answer.
-const STORE_PATIENCE: Duration = Duration::from_secs(30);
 
 impl LocalCluster {
     /// Writes folder, certificates and files. Starts nothing.
@@ -241,136 +238,6 @@ impl LocalCluster {
             }
         }
         Ok(())
-    }
-
-    /// Asks the store until it answers, or until its patience is over.
-    ///
-    /// # Errors
-    /// When a process ended, the store refuses, or it does not answer in time.
-    pub fn ask<T>(
-        &mut self,
-        what: &str,
-        ask: impl AsyncFn(&StoreAccess) -> Result<T, AdminError>,
-    ) -> Result<T, LocalError> {
-        self.wait_until(what, STORE_PATIENCE, |cluster| {
-            cluster.runtime.block_on(ask(&cluster.access)).map(Some).map_err(|e| e.to_string())
-        })
-    }
-
-    /// Calls `look` until it returns something. `Ok(None)` and `Err` both mean "not yet".
-    ///
-    /// # Errors
-    /// When a process ended, or there is no answer in time.
-    pub fn wait_until<T>(
-        &mut self,
-        what: &str,
-        patience: Duration,
-        mut look: impl FnMut(&mut Self) -> Result<Option<T>, String>,
-    ) -> Result<T, LocalError> {
-        let began = Instant::now();
-        loop {
-            let last = match look(self) {
-                Ok(Some(answer)) => return Ok(answer),
-                Ok(None) => "not yet".to_owned(),
-                Err(message) => message,
-            };
-            self.check_alive()?;
-            if began.elapsed() > patience {
-                return Err(LocalError::Late { what: what.to_owned(), waited: patience, last });
-            }
-            std::thread::sleep(POLL);
-        }
-    }
-
-    /// The status of the cluster.
-    ///
-    /// # Errors
-    /// As [`LocalCluster::ask`].
-    pub fn status(&mut self) -> Result<v1::StatusAnswer, LocalError> {
-        self.ask("an answer to status", async |access| {
-            access.call(async |mut store| store.status(v1::StatusRequest { stale: false }).await).await
-        })
-    }
-
-    /// All committed leases, by a linearizable read.
-    ///
-    /// # Errors
-    /// As [`LocalCluster::ask`].
-    pub fn leases(&mut self) -> Result<Vec<v1::LeaseInfo>, LocalError> {
-        self.leases_of(&v1::ListLeasesRequest::default())
-    }
-
-    /// The committed leases that match a request.
-    ///
-    /// # Errors
-    /// As [`LocalCluster::ask`].
-    pub fn leases_of(&mut self, request: &v1::ListLeasesRequest) -> Result<Vec<v1::LeaseInfo>, LocalError> {
-        self.ask("a list of leases", async |access| access.leases(request).await)
-    }
-
-    /// The frontends as the store sees them.
-    ///
-    /// # Errors
-    /// As [`LocalCluster::ask`].
-    pub fn frontends(&mut self) -> Result<Vec<v1::FrontendInfo>, LocalError> {
-        self.ask("the list of frontends", async |access| {
-            let request = v1::ListFrontendsRequest { stale: false };
-            access.call(async |mut store| store.list_frontends(request).await).await
-        })
-        .map(|answer| answer.frontends)
-    }
-
-    /// The name of the leader.
-    ///
-    /// # Errors
-    /// When there is none in time.
-    pub fn leader(&mut self) -> Result<String, LocalError> {
-        self.wait_until("a leader", STORE_PATIENCE, |cluster| {
-            let status = cluster.status().map_err(|e| e.to_string())?;
-            Ok((!status.leader.is_empty()).then_some(status.leader))
-        })
-    }
-
-    /// Applies a network file.
-    ///
-    /// # Errors
-    /// When it has errors, or the store refuses it.
-    pub fn apply_network(&mut self, file: &Path) -> Result<u64, LocalError> {
-        let config = NetworkConfig::load(file).map_err(LayoutError::from)?;
-        let request = v1::ApplyNetworkRequest { network: Some(config.to_wire()), ..Default::default() };
-        self.ask("the network configuration", async |access| {
-            access.call(async |mut store| store.apply_network(request.clone()).await).await
-        })
-        .map(|answer| answer.version)
-    }
-
-    /// Waits until these frontends serve: each has a session, the configuration, and ranges.
-    ///
-    /// # Errors
-    /// When they do not in time.
-    pub fn wait_serving(&mut self, names: &[&str]) -> Result<(), LocalError> {
-        self.wait_until("service by all frontends", STORE_PATIENCE, |cluster| {
-            let known = cluster.frontends().map_err(|e| e.to_string())?;
-            let missing: Vec<&str> = names
-                .iter()
-                .filter(|name| {
-                    let serves = |f: &&v1::FrontendInfo| {
-                        f.name == **name
-                            && f.current
-                            && f.live
-                            && f.ranges_granted > 0
-                            && f.network_version > 0
-                    };
-                    known.iter().find(serves).is_none()
-                })
-                .copied()
-                .collect();
-            if missing.is_empty() {
-                Ok(Some(()))
-            } else {
-                Err(format!("not serving yet: {}", missing.join(", ")))
-            }
-        })
     }
 
     fn member(&mut self, name: &str) -> Result<&mut Member, LocalError> {

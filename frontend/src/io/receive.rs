@@ -56,7 +56,7 @@ struct Control([u8; CONTROL_LEN]);
 
 /// What is kept of a message header after the call.
 #[derive(Clone, Copy)]
-struct Envelope {
+struct ReceivedHeader {
     len: usize,
     truncated: bool,
     age: Duration,
@@ -71,7 +71,7 @@ pub(super) struct RecvBatch {
     controls: Box<[Control]>,
     iovecs: Box<[libc::iovec]>,
     headers: Box<[libc::mmsghdr]>,
-    envelopes: Vec<Envelope>,
+    envelopes: Vec<ReceivedHeader>,
     /// The kernel's own count of dropped datagrams, as last reported; it wraps around.
     kernel_drops: u32,
 }
@@ -120,7 +120,7 @@ impl RecvBatch {
             }
             let is_inet6 = header.msg_hdr.msg_namelen as usize >= size_of::<libc::sockaddr_in6>()
                 && i32::from(name.sin6_family) == libc::AF_INET6;
-            self.envelopes.push(Envelope {
+            self.envelopes.push(ReceivedHeader {
                 len: (header.msg_len as usize).min(DATAGRAM_LEN_MAX),
                 truncated: header.msg_hdr.msg_flags & libc::MSG_TRUNC != 0,
                 age: control.arrived.map_or(Duration::ZERO, |arrived| now.saturating_sub(arrived)),
@@ -138,7 +138,7 @@ impl RecvBatch {
         self.envelopes.iter().zip(self.buffers.chunks_exact(DATAGRAM_LEN_MAX)).map(|(envelope, buffer)| {
             let (source, destination, interface_index) = envelope.addresses?;
             let bytes = &buffer[..envelope.len];
-            let Envelope { age, truncated, .. } = *envelope;
+            let ReceivedHeader { age, truncated, .. } = *envelope;
             Some(Received { bytes, source, destination, interface_index, age, truncated })
         })
     }

@@ -13,7 +13,7 @@ use leasehold_proto::time::LocalTime;
 use leasehold_proto::words::LinkId;
 
 use crate::engine::Engine;
-use crate::engine::leases::{ClientAtLimit, CrowdedLink, RegistrationFate, RegistrationNote};
+use crate::engine::leases::{ClientAtLimit, CrowdedLink, RegistrationNote, RegistrationOutcome};
 
 /// After a line about a link, the same line is not logged again for this time.
 const TOLD_EACH: Duration = Duration::from_secs(600);
@@ -92,19 +92,19 @@ fn tell_registration(note: &RegistrationNote, network: Option<&Network>) {
     let address = Ipv6Addr::from_bits(note.address);
     let link = link_name(network, note.link);
     match note.fate {
-        RegistrationFate::Registered => {
+        RegistrationOutcome::Registered => {
             tracing::info!(%address, link, "a host registered an address of its own")
         }
-        RegistrationFate::TakenOver => tracing::warn!(
+        RegistrationOutcome::TakenOver => tracing::warn!(
             %address,
             link,
             "a host registered an address that another host had registered: the registration is its own now. If both \
              use it, neither can be reached reliably"
         ),
-        RegistrationFate::Leased => {
+        RegistrationOutcome::Leased => {
             tracing::warn!(%address, link, "a registration was dropped: the address is leased by DHCP");
         }
-        RegistrationFate::OffLink => {
+        RegistrationOutcome::OffLink => {
             tracing::warn!(%address, link, "a registration was dropped: the address is none of the link");
         }
     }

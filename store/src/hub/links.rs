@@ -101,12 +101,12 @@ pub struct LinkDown {
 #[derive(Debug)]
 pub(super) struct Links {
     settings: LinkSettings,
-    judged: BTreeMap<(FrontendId, LinkId), Judgement>,
+    judged: BTreeMap<(FrontendId, LinkId), LinkJudgement>,
     changed: bool,
 }
 
 #[derive(Debug, Default)]
-struct Judgement {
+struct LinkJudgement {
     down: Option<Down>,
     /// The hold-down of the last mark; zero before the first one.
     last_hold: Duration,
@@ -274,7 +274,7 @@ impl Links {
     }
 }
 
-impl Judgement {
+impl LinkJudgement {
     fn is_deaf(&self, now: LocalTime) -> bool {
         self.heard_at.is_none_or(|at| now.saturating_since(at) >= DEAF_AFTER)
     }

@@ -12,12 +12,12 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(super) struct Liveness {
     lost_after: Duration,
-    judged: BTreeMap<FrontendId, Judgement>,
+    judged: BTreeMap<FrontendId, LifeJudgement>,
     flipped: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Judgement {
+struct LifeJudgement {
     live: bool,
     /// While the frontend is live: it is called lost if nothing is heard from it until this moment.
     until: LocalTime,
@@ -32,7 +32,7 @@ impl Liveness {
     /// reconnect.
     pub(super) fn presume(&mut self, frontends: impl Iterator<Item = FrontendId>, now: LocalTime) {
         let until = now + self.lost_after * 2;
-        self.judged = frontends.map(|f| (f, Judgement { live: true, until })).collect();
+        self.judged = frontends.map(|f| (f, LifeJudgement { live: true, until })).collect();
         self.flipped = true;
     }
 
@@ -45,7 +45,7 @@ impl Liveness {
     /// Adds a frontend that has not been heard yet, and so is not live.
     pub(super) fn know(&mut self, frontend: &FrontendId) {
         if !self.judged.contains_key(frontend) {
-            self.judged.insert(frontend.clone(), Judgement { live: false, until: LocalTime::ZERO });
+            self.judged.insert(frontend.clone(), LifeJudgement { live: false, until: LocalTime::ZERO });
         }
     }
 
@@ -54,10 +54,10 @@ impl Liveness {
         match self.judged.get_mut(frontend) {
             Some(judgement) => {
                 self.flipped |= !judgement.live;
-                *judgement = Judgement { live: true, until };
+                *judgement = LifeJudgement { live: true, until };
             }
             None => {
-                self.judged.insert(frontend.clone(), Judgement { live: true, until });
+                self.judged.insert(frontend.clone(), LifeJudgement { live: true, until });
                 self.flipped = true;
             }
         }

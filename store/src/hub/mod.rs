@@ -30,7 +30,7 @@ mod traces;
 
 pub use links::{LinkDown, LinkDownReason, LinkSettings};
 pub use stamp::LeaderClock;
-pub use states::{JournalEvent, PartnerStanding, RelationshipState, RelationshipStates, StateSince};
+pub use states::{JournalEvent, PartnerStatus, RelationshipState, RelationshipStates, StateSince};
 pub use traces::{TraceId, TraceRefusal, Traced};
 
 use crate::machine::{Applied, Command, Event, Machine, Outcome, SessionView};

@@ -18,7 +18,7 @@ const EVENTS_MAX: usize = 2000;
 
 /// How a partner stands, as far as the leader knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PartnerStanding {
+pub enum PartnerStatus {
     /// The store hears it, and it answers its clients.
     Serving,
     /// The store hears it, but it is loading or may promise nothing yet.
@@ -35,7 +35,7 @@ pub enum PartnerStanding {
     NeverSeen,
 }
 
-impl PartnerStanding {
+impl PartnerStatus {
     /// Whether the partner certainly promises nothing to new clients.
     fn is_down(self) -> bool {
         matches!(self, Self::Draining | Self::Stopped | Self::DeclaredDown | Self::NeverSeen)
@@ -145,12 +145,12 @@ impl RelationshipStates {
         &mut self,
         at: ClusterTime,
         relationships: impl Iterator<Item = &'r Relationship>,
-        standing_of: impl Fn(&FrontendId) -> PartnerStanding,
+        status_of: impl Fn(&FrontendId) -> PartnerStatus,
     ) -> Vec<JournalEvent> {
         let mut old = std::mem::take(&mut self.by_relationship);
         let mut news = Vec::new();
         for relationship in relationships {
-            let (state, reason) = judge(relationship, &standing_of);
+            let (state, reason) = judge(relationship, &status_of);
             let known = old.remove(&relationship.id);
             let since = match &known {
                 Some(known) if known.state == state => known.since,
@@ -235,10 +235,10 @@ impl RelationshipStates {
 /// The state of one relationship, which follows from how its partners stand.
 fn judge(
     relationship: &Relationship,
-    standing_of: &impl Fn(&FrontendId) -> PartnerStanding,
+    status_of: &impl Fn(&FrontendId) -> PartnerStatus,
 ) -> (RelationshipState, String) {
-    use PartnerStanding::{Loading, Serving};
-    let first = standing_of(&relationship.primary);
+    use PartnerStatus::{Loading, Serving};
+    let first = status_of(&relationship.primary);
     let Some(secondary) = &relationship.secondary else {
         let state = match first {
             Serving => RelationshipState::Normal,
@@ -248,7 +248,7 @@ fn judge(
         };
         return (state, format!("{} {}; there is no partner", relationship.primary, first.words()));
     };
-    let second = standing_of(secondary);
+    let second = status_of(secondary);
     let state = match (first, second) {
         (Serving, Serving) => RelationshipState::Normal,
         (Loading, _) | (_, Loading) => RelationshipState::Recover,
@@ -280,10 +280,10 @@ mod tests {
         }
     }
 
-    /// Every pair of standings.
+    /// Every pair of statuses.
     #[test]
     fn fo_706_the_state_follows_from_how_both_partners_stand() {
-        use PartnerStanding::{DeclaredDown, Draining, Loading, NeverSeen, Serving, Stopped, Unheard};
+        use PartnerStatus::{DeclaredDown, Draining, Loading, NeverSeen, Serving, Stopped, Unheard};
         use RelationshipState::{CommunicationsInterrupted, Normal, PartnerDown, Recover};
         let all = [Serving, Loading, Unheard, Draining, Stopped, DeclaredDown, NeverSeen];
         let pair = relationship(true);
@@ -296,8 +296,8 @@ mod tests {
                     (Serving, _) | (_, Serving) => PartnerDown,
                     _ => CommunicationsInterrupted,
                 };
-                let standing = |f: &FrontendId| if f.as_str() == "a" { first } else { second };
-                let (state, reason) = judge(&pair, &standing);
+                let status = |f: &FrontendId| if f.as_str() == "a" { first } else { second };
+                let (state, reason) = judge(&pair, &status);
                 assert_eq!(state, expected, "{first:?} {second:?}: {reason}");
                 assert!(reason.contains(first.words()) && reason.contains(second.words()));
             }
@@ -307,11 +307,11 @@ mod tests {
     #[test]
     fn fo_204_a_standalone_relationship_is_normal_while_it_serves() {
         let alone = relationship(false);
-        let judged = |standing| judge(&alone, &|_: &FrontendId| standing).0;
-        assert_eq!(judged(PartnerStanding::Serving), RelationshipState::Normal);
-        assert_eq!(judged(PartnerStanding::Loading), RelationshipState::Recover);
-        assert_eq!(judged(PartnerStanding::Unheard), RelationshipState::CommunicationsInterrupted);
-        assert_eq!(judged(PartnerStanding::Stopped), RelationshipState::PartnerDown);
+        let judged = |status| judge(&alone, &|_: &FrontendId| status).0;
+        assert_eq!(judged(PartnerStatus::Serving), RelationshipState::Normal);
+        assert_eq!(judged(PartnerStatus::Loading), RelationshipState::Recover);
+        assert_eq!(judged(PartnerStatus::Unheard), RelationshipState::CommunicationsInterrupted);
+        assert_eq!(judged(PartnerStatus::Stopped), RelationshipState::PartnerDown);
     }
 
     #[test]
@@ -319,17 +319,17 @@ mod tests {
         let mut states = RelationshipStates::default();
         let pair = [relationship(true)];
         let at = ClusterTime::from_millis;
-        let mut look = |ms, standing| {
-            let of = |f: &FrontendId| if f.as_str() == "a" { PartnerStanding::Serving } else { standing };
+        let mut look = |ms, status| {
+            let of = |f: &FrontendId| if f.as_str() == "a" { PartnerStatus::Serving } else { status };
             let news = states.judge(at(ms), pair.iter(), of);
             news.into_iter().map(|e| (e.what, e.is_alarm)).collect::<Vec<_>>()
         };
-        assert_eq!(look(1, PartnerStanding::Serving), [("NORMAL".to_owned(), false)]);
-        assert_eq!(look(2, PartnerStanding::Serving), []);
-        assert_eq!(look(3, PartnerStanding::Unheard), [("COMMUNICATIONS-INTERRUPTED".to_owned(), true)]);
-        assert_eq!(look(4, PartnerStanding::DeclaredDown), [("PARTNER-DOWN".to_owned(), true)]);
-        assert_eq!(look(5, PartnerStanding::Loading), [("RECOVER".to_owned(), false)]);
-        assert_eq!(look(6, PartnerStanding::Serving), [("NORMAL".to_owned(), false)]);
+        assert_eq!(look(1, PartnerStatus::Serving), [("NORMAL".to_owned(), false)]);
+        assert_eq!(look(2, PartnerStatus::Serving), []);
+        assert_eq!(look(3, PartnerStatus::Unheard), [("COMMUNICATIONS-INTERRUPTED".to_owned(), true)]);
+        assert_eq!(look(4, PartnerStatus::DeclaredDown), [("PARTNER-DOWN".to_owned(), true)]);
+        assert_eq!(look(5, PartnerStatus::Loading), [("RECOVER".to_owned(), false)]);
+        assert_eq!(look(6, PartnerStatus::Serving), [("NORMAL".to_owned(), false)]);
         let now = states.of(RelationshipId(1)).unwrap();
         assert_eq!((now.state, now.since), (RelationshipState::Normal, at(6)));
         let numbers: Vec<u64> = states.events_after(2).map(|e| e.number).collect();

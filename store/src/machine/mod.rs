@@ -41,7 +41,7 @@ pub use outcome::{Applied, Audience, DeclareRefusal, Event, NetworkRefusal, Outc
 pub use pool_view::{ClosedUntil, PoolShare, PoolView};
 pub use reconfigure::ReconfigureRefusal;
 pub use state::{Counters, Machine};
-pub use view::{RangeStanding, RangeView, SessionView};
+pub use view::{RangeStatus, RangeView, SessionView};
 
 use command::FORMAT_LEASES_FOLLOW;
 use leasehold_proto::words::LogIndex;

@@ -39,11 +39,11 @@ impl Machine {
                 self.register(epoch, update, out);
             } else {
                 self.counters.registrations_refused += 1;
-                let standing = match self.registrations.get(&update.address) {
-                    Some(standing) => Arc::clone(standing),
+                let recorded = match self.registrations.get(&update.address) {
+                    Some(recorded) => Arc::clone(recorded),
                     None => Arc::new(self.nobody(update)),
                 };
-                out.tell(Audience::Session(epoch), StoreEvent::Registration(standing));
+                out.tell(Audience::Session(epoch), StoreEvent::Registration(recorded));
             }
         }
     }
@@ -56,9 +56,9 @@ impl Machine {
         if !of_link {
             return false;
         }
-        let standing = self.registrations.get(&update.address);
+        let recorded = self.registrations.get(&update.address);
         if update.valid_until == ClusterTime::ZERO {
-            return standing.is_some_and(|r| r.duid == update.duid && r.link == update.link);
+            return recorded.is_some_and(|r| r.duid == update.duid && r.link == update.link);
         }
         let address = Prefix::address(update.address);
         let link = self.network.as_ref().and_then(|n| n.link(update.link)).filter(|l| l.register_addresses);
@@ -77,18 +77,18 @@ impl Machine {
             return self.end_registration(update.address, epoch, out);
         }
         self.forget_reminder(update.address);
-        let standing = self.registrations.get(&update.address).filter(|r| r.duid == update.duid);
+        let recorded = self.registrations.get(&update.address).filter(|r| r.duid == update.duid);
         let as_told = self.format >= FORMAT_AS_REGISTERED;
         let bound = if as_told { ClusterTime::NEVER } else { self.time + FORMER_LIFETIME_MAX };
         let mut valid_until = update.valid_until.min(bound);
         let mut since = self.time;
-        if let Some(standing) = standing {
+        if let Some(recorded) = recorded {
             // Reports of two frontends may arrive in another order than the client sent its messages. Reports of one
             // frontend cannot.
-            if standing.epoch != epoch || !as_told {
-                valid_until = valid_until.max(standing.valid_until);
+            if recorded.epoch != epoch || !as_told {
+                valid_until = valid_until.max(recorded.valid_until);
             }
-            since = standing.since;
+            since = recorded.since;
         }
         let registration = Arc::new(Registration {
             address: update.address,
@@ -150,8 +150,8 @@ impl Machine {
     /// Drops the reminder of a registration. Clients may change the end of a registration as often as they like, and
     /// each registration has only one reminder.
     fn forget_reminder(&mut self, address: u128) {
-        if let Some(standing) = self.registrations.get(&address) {
-            self.due.forget(standing.valid_until, Due::Registration(address));
+        if let Some(recorded) = self.registrations.get(&address) {
+            self.due.forget(recorded.valid_until, Due::Registration(address));
         }
     }
 

@@ -26,6 +26,16 @@ use leasehold_proto::words::{FrontendId, LogIndex};
 use prost::Message;
 use std::sync::Arc;
 
+/// A record as its row has it. A table takes such a record without having its row written, and only this module can
+/// make one.
+pub(super) struct FromDisk<T>(T);
+
+impl<T> FromDisk<T> {
+    pub(super) fn into_record(self) -> T {
+        self.0
+    }
+}
+
 impl Machine {
     pub(super) fn take_changed_rows(&mut self, out: &mut Applied) {
         // Cluster time and the log index are in one small row, which changes with every entry.
@@ -163,11 +173,13 @@ impl Machine {
                 self.network = Some(Arc::new(network));
             }
             RowKey::Relationship(id) => self.relationships.read(id, Members::from_row(&decode(value)?)?),
-            RowKey::Pool(id) => self.pools.read(id, PoolState::from_row(&decode(value)?)?),
-            RowKey::Session(epoch) => self.sessions.read(epoch, Session::from_row(&decode(value)?)?),
-            RowKey::Range(range) => self.ranges.read(range, RangeState::from_row(&decode(value)?)),
+            RowKey::Pool(id) => self.pools.read(id, FromDisk(PoolState::from_row(&decode(value)?)?)),
+            RowKey::Session(epoch) => {
+                self.sessions.read(epoch, FromDisk(Session::from_row(&decode(value)?)?))
+            }
+            RowKey::Range(range) => self.ranges.read(range, FromDisk(RangeState::from_row(&decode(value)?))),
             RowKey::Lease(_) => {
-                self.leases.read(Lease::try_from(&decode::<v1::Lease>(value)?).map_err(text)?)
+                self.leases.read(FromDisk(Lease::try_from(&decode::<v1::Lease>(value)?).map_err(text)?))
             }
             RowKey::Draining => {
                 let row: v1::DrainingRow = decode(value)?;
@@ -201,9 +213,9 @@ impl Machine {
             }
             RowKey::Version(number) => self.versions.read(number, decode(value)?),
             RowKey::Host(number) => {
-                self.hosts.read(number, (&decode::<v1::Host>(value)?).try_into().map_err(text)?)
+                self.hosts.read(number, FromDisk((&decode::<v1::Host>(value)?).try_into().map_err(text)?))
             }
-            RowKey::Reservation(_) => self.reservations.read(&decode(value)?).map_err(text)?,
+            RowKey::Reservation(_) => self.reservations.read(FromDisk(decode(value)?)).map_err(text)?,
         }
         Ok(())
     }

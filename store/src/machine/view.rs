@@ -48,7 +48,7 @@ pub struct SessionView {
 
 /// The state of a range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RangeStanding {
+pub enum RangeStatus {
     /// Its owner gives leases from it.
     Granted,
     /// Its owner is gone, but not dead for certain.
@@ -65,7 +65,7 @@ pub struct RangeView {
     /// Its owner; none when free.
     pub owner: Option<(Epoch, FrontendId)>,
     /// Its state.
-    pub standing: RangeStanding,
+    pub status: RangeStatus,
 }
 
 impl Machine {
@@ -216,12 +216,12 @@ impl Machine {
         self.ranges.iter().map(|(range, state)| {
             let session = state.owner().and_then(|epoch| self.sessions.get_key_value(&epoch));
             let owner = session.map(|(epoch, session)| (*epoch, session.frontend.clone()));
-            let standing = match state.used {
-                RangeUse::Granted(_) => RangeStanding::Granted,
-                RangeUse::Closed(_) => RangeStanding::Closed,
-                RangeUse::Free | RangeUse::PassedOver => RangeStanding::Free,
+            let status = match state.used {
+                RangeUse::Granted(_) => RangeStatus::Granted,
+                RangeUse::Closed(_) => RangeStatus::Closed,
+                RangeUse::Free | RangeUse::PassedOver => RangeStatus::Free,
             };
-            RangeView { range: *range, owner, standing }
+            RangeView { range: *range, owner, status }
         })
     }
 

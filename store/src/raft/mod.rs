@@ -47,5 +47,5 @@ pub use error::{ProposeError, ReadError, StartError};
 pub use log_check::LogDamage;
 pub use metrics::{MemberMetrics, NodeMetrics, NodeRole};
 pub use node::RaftNode;
-pub use replicated::{Applied, Replicated};
+pub use replicated::{AppliedEntry, Replicated};
 pub use service::{MAX_MESSAGE_BYTES, RaftService};

@@ -8,7 +8,7 @@ use crate::row::{Row, RowError};
 
 /// The result of applying one entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Applied<O> {
+pub struct AppliedEntry<O> {
     /// The outcome for the proposer of the entry, if it was proposed on this node.
     pub outcome: O,
     /// The rows that the entry changed. If a key is there more than once, the last row counts.
@@ -25,7 +25,7 @@ pub trait Replicated: Send + 'static {
     const FORMAT: u32;
 
     /// Applies one committed entry, deterministically. A payload that makes no sense is an outcome, not a panic.
-    fn apply(&mut self, log_index: u64, term: u64, payload: &[u8]) -> Applied<Self::Outcome>;
+    fn apply(&mut self, log_index: u64, term: u64, payload: &[u8]) -> AppliedEntry<Self::Outcome>;
 
     /// The whole state of the state machine.
     type State: Send + 'static;

@@ -29,11 +29,11 @@ const SAY_AGAIN_AFTER: Duration = Duration::from_secs(600);
 #[derive(Debug)]
 pub(crate) struct Stretch {
     timing: Timing,
-    known: Mutex<Known>,
+    known: Mutex<DiskSpeeds>,
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct DiskSpeeds {
     own: Duration,
     /// From answers: how long a write takes on the node that answered.
     answered: BTreeMap<String, (Duration, Instant)>,
@@ -127,7 +127,7 @@ impl Stretch {
         }
     }
 
-    fn known(&self) -> std::sync::MutexGuard<'_, Known> {
+    fn known(&self) -> std::sync::MutexGuard<'_, DiskSpeeds> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -24,7 +24,7 @@ use super::copier::Copier;
 use super::disk_speed::DiskSpeed;
 use super::log::{Flushed, LogStore};
 use super::node::RaftNode;
-use super::replicated::{Applied, Replicated};
+use super::replicated::{AppliedEntry, Replicated};
 use super::stop::Stop;
 use super::stretch::Stretch;
 use super::synced::Synced;
@@ -39,8 +39,8 @@ impl Replicated for Nothing {
     type State = ();
     const FORMAT: u32 = 1;
 
-    fn apply(&mut self, _: u64, _: u64, _: &[u8]) -> Applied<()> {
-        Applied { outcome: (), rows: Vec::new() }
+    fn apply(&mut self, _: u64, _: u64, _: &[u8]) -> AppliedEntry<()> {
+        AppliedEntry { outcome: (), rows: Vec::new() }
     }
 
     fn load(_: &mut dyn Iterator<Item = Row>) -> Result<(), RowError> {

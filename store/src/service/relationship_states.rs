@@ -6,7 +6,7 @@
 
 use super::clock;
 use super::replica::Replica;
-use crate::hub::{JournalEvent, PartnerStanding};
+use crate::hub::{JournalEvent, PartnerStatus};
 use leasehold_proto::words::FrontendId;
 use std::collections::BTreeMap;
 
@@ -18,14 +18,14 @@ impl Replica {
             return;
         }
         let Some(network) = self.machine.network().cloned() else { return };
-        let standings = self.partner_standings();
-        let standing_of = |f: &FrontendId| standings.get(f).copied().unwrap_or(PartnerStanding::NeverSeen);
+        let statuses = self.partner_statuses();
+        let status_of = |f: &FrontendId| statuses.get(f).copied().unwrap_or(PartnerStatus::NeverSeen);
         let at = self.time();
-        let news = self.states.judge(at, network.relationships.iter(), standing_of);
+        let news = self.states.judge(at, network.relationships.iter(), status_of);
         news.iter().for_each(tell);
         let serving_partners = |f: &FrontendId, link| {
             let mut partners = self.hub.partners_on(f, link);
-            partners.retain(|partner| standing_of(partner) == PartnerStanding::Serving);
+            partners.retain(|partner| status_of(partner) == PartnerStatus::Serving);
             partners
         };
         let news = self.states.judge_links(at, &network, self.hub.links(), serving_partners);
@@ -39,27 +39,27 @@ impl Replica {
     }
 
     /// The standing of each frontend that ever had a session.
-    pub(super) fn partner_standings(&self) -> BTreeMap<FrontendId, PartnerStanding> {
+    pub(super) fn partner_statuses(&self) -> BTreeMap<FrontendId, PartnerStatus> {
         let now = clock::now();
         let live: BTreeMap<FrontendId, bool> = self.hub.liveness().collect();
         let sessions = self.machine.sessions().filter(|s| s.current);
-        let standing = sessions.map(|s| {
-            let standing = if self.machine.is_draining(&s.frontend) {
-                PartnerStanding::Draining
+        let status = sessions.map(|s| {
+            let status = if self.machine.is_draining(&s.frontend) {
+                PartnerStatus::Draining
             } else if live.get(&s.frontend).copied().unwrap_or(false) {
-                PartnerStanding::Serving
+                PartnerStatus::Serving
             } else if s.closed {
-                PartnerStanding::Stopped
+                PartnerStatus::Stopped
             } else if s.declared_down.is_some() {
-                PartnerStanding::DeclaredDown
+                PartnerStatus::DeclaredDown
             } else if self.hub.hears(now, s.epoch) {
-                PartnerStanding::Loading
+                PartnerStatus::Loading
             } else {
-                PartnerStanding::Unheard
+                PartnerStatus::Unheard
             };
-            (s.frontend, standing)
+            (s.frontend, status)
         });
-        standing.collect()
+        status.collect()
     }
 }
 

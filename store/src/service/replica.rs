@@ -279,7 +279,7 @@ impl Replicated for Replica {
     /// # Panics
     /// When this program cannot apply the entry, since only then is the entry not counted as applied. Raft makes the
     /// panic a stop of the node. Before it panics, it puts the reason into `broken`.
-    fn apply(&mut self, log_index: u64, _term: u64, payload: &[u8]) -> raft::Applied<Vec<Outcome>> {
+    fn apply(&mut self, log_index: u64, _term: u64, payload: &[u8]) -> raft::AppliedEntry<Vec<Outcome>> {
         let batch = match CommandBatch::decode(payload) {
             Ok(batch) => batch,
             Err(error) => {
@@ -293,7 +293,7 @@ impl Replicated for Replica {
         let applied = self.machine.apply(index, &batch);
         self.hub.applied(clock::now(), index, &applied, &self.machine);
         self.hand_on();
-        raft::Applied { outcome: applied.outcomes, rows: applied.rows }
+        raft::AppliedEntry { outcome: applied.outcomes, rows: applied.rows }
     }
 
     fn load(rows: &mut dyn Iterator<Item = Row>) -> Result<Machine, RowError> {

@@ -13,8 +13,8 @@ use hyper_util::rt::TokioIo;
 use leasehold_proto::identity::{Caller, PeerInfo};
 use leasehold_proto::tls::Security;
 use leasehold_store::raft::{
-    Applied, ConnectError, Connector, NodeAddress, NodeConfig, NodeMetrics, NodeRole, ProposeError, RaftNode,
-    Replicated, StartError, connector,
+    AppliedEntry, ConnectError, Connector, NodeAddress, NodeConfig, NodeMetrics, NodeRole, ProposeError,
+    RaftNode, Replicated, StartError, connector,
 };
 use leasehold_store::row::{Row, RowError};
 use tokio::net::TcpStream;
@@ -77,7 +77,7 @@ impl Replicated for Counter {
     type State = Self;
     const FORMAT: u32 = 1;
 
-    fn apply(&mut self, _log_index: u64, _term: u64, payload: &[u8]) -> Applied<u64> {
+    fn apply(&mut self, _log_index: u64, _term: u64, payload: &[u8]) -> AppliedEntry<u64> {
         let slot = self.total % SLOTS;
         self.slots.insert(slot, self.total);
         let mut rows = vec![Row {
@@ -92,7 +92,7 @@ impl Replicated for Counter {
         if payload == OF_A_LATER_RELEASE {
             rows.push(Row { key: b"unknown".to_vec(), value: Some(Vec::new()) });
         }
-        Applied { outcome: self.total, rows }
+        AppliedEntry { outcome: self.total, rows }
     }
 
     fn load(rows: &mut dyn Iterator<Item = Row>) -> Result<Self, RowError> {

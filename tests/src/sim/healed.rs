@@ -11,7 +11,7 @@ use super::report::Kind;
 use super::world::{World, note};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::time::ClusterTime;
-use leasehold_store::machine::RangeStanding;
+use leasehold_store::machine::RangeStatus;
 use std::time::Duration;
 
 impl World {
@@ -50,7 +50,7 @@ impl World {
                 wrong.push(format!("frontend {slot} has {untold} leases untold"));
             }
         }
-        let closed = self.store.reference.ranges().filter(|r| r.standing == RangeStanding::Closed).count();
+        let closed = self.store.reference.ranges().filter(|r| r.status == RangeStatus::Closed).count();
         // If autonomy is unlimited, only a proof or an operator can end it, so ranges may stay closed.
         if closed > 0 && self.plan.flavour != Flavour::Unlimited {
             wrong.push(format!("{closed} ranges are still closed"));

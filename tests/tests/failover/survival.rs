@@ -5,7 +5,7 @@ use leasehold_frontend::codec::wire::{msg, status};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::network::Network;
 use leasehold_proto::v1;
-use leasehold_store::machine::RangeStanding;
+use leasehold_store::machine::RangeStatus;
 use leasehold_tests::pair::{Client, Pair, network};
 
 #[test]
@@ -216,7 +216,7 @@ fn fo_205_one_address_through_crash_return_partition_and_heal() {
 fn fo_207_r6_a_returning_frontend_serves_from_new_ranges_once_it_has_loaded() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     bound(&mut pair, 2);
-    let before: Vec<_> = pair.machine.ranges().filter(|r| r.standing == RangeStanding::Granted).collect();
+    let before: Vec<_> = pair.machine.ranges().filter(|r| r.status == RangeStatus::Granted).collect();
     pair.crash("fe-a");
     pair.start("fe-a");
     pair.advance(secs(3));

@@ -6,7 +6,7 @@ use leasehold_proto::network::Network;
 use leasehold_proto::v1;
 
 use super::view::{self, AppliedView};
-use super::{How, only, other, understood, unserved, version_of, wrong_file};
+use super::{ApplyOptions, only, other, understood, unserved, version_of, wrong_file};
 use crate::admin::connect::{AdminError, StoreAccess};
 use crate::admin::hosts::waits;
 use crate::admin::{AdminCommand, print};
@@ -19,7 +19,7 @@ pub(super) async fn apply(
     command: &AdminCommand,
     access: &StoreAccess,
     file: &Checked<NetworkConfig>,
-    how: &How,
+    how: &ApplyOptions,
     note: String,
 ) -> Result<String, Failure> {
     let mut request = v1::ApplyNetworkRequest {

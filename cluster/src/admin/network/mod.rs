@@ -28,7 +28,7 @@ pub(super) enum NetworkAction {
         /// The file.
         file: PathBuf,
         #[command(flatten)]
-        how: How,
+        how: ApplyOptions,
     },
     /// Print what is in force, defaults filled in: as a network file, or with --output json.
     Show {
@@ -52,13 +52,13 @@ pub(super) enum NetworkAction {
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         version: u64,
         #[command(flatten)]
-        how: How,
+        how: ApplyOptions,
     },
 }
 
 /// How a configuration is applied.
 #[derive(Args, Debug)]
-pub(super) struct How {
+pub(super) struct ApplyOptions {
     /// Let the store check it, and change nothing.
     #[arg(long)]
     dry_run: bool,

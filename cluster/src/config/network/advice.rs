@@ -9,8 +9,9 @@ use leasehold_proto::words::{Duid, IaKind, Prefix, RelationshipId, did_you_mean}
 
 use super::NetworkConfig;
 use super::place::Places;
-use crate::config::document::{Located, Table, parse};
+use crate::config::document::{Located, Table};
 use crate::config::error::{Checked, ConfigError, Problems};
+use crate::config::syntax::parse;
 
 /// The fewest ranges of a pool that two partners can share, with a reserve for each.
 const RANGES_MIN: u64 = 4;

@@ -14,10 +14,11 @@ use super::hosts::{known_by, parse_fixed_address, parse_fixed_prefix};
 use super::place::Places;
 use super::{NetworkReader, text};
 use crate::config::digits::parse_digits;
-use crate::config::document::{Table, parse};
+use crate::config::document::Table;
 use crate::config::error::{Problems, Source};
 use crate::config::odd;
 use crate::config::span::parse_lifetime;
+use crate::config::syntax::parse;
 
 /// Reads and writes hosts, with the options that one network defines.
 pub(crate) struct HostNotation {

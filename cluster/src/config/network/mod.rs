@@ -32,8 +32,9 @@ use leasehold_proto::network::{Item, Network, NetworkError, fill_defaults, spell
 use leasehold_proto::options::Dictionary;
 use leasehold_proto::v1;
 
-use super::document::{Table, parse};
+use super::document::Table;
 use super::error::{ConfigErrors, Problems, Source};
+use super::syntax::parse;
 use keys::{narrow, read, read_lifetimes, read_table};
 use place::Places;
 use unread::Unread;

@@ -12,10 +12,11 @@ use serde_json::{Map, Value, json};
 
 use super::NetworkReader;
 use super::unread::kind;
-use crate::config::document::{Table, parse};
+use crate::config::document::Table;
 use crate::config::error::{Problems, Source};
 use crate::config::outline::Shape;
 use crate::config::span::span_pattern;
+use crate::config::syntax::parse;
 
 /// Every table that a network file may have, with what it takes to have all its keys read.
 const SPECIMEN: &str = r#"

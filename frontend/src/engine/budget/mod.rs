@@ -19,7 +19,7 @@ mod tests;
 
 pub use reach::{Reach, StoreReach};
 
-use super::leases::{CrowdedLink, KnownLeases, Leases, Pace, PoolStatus};
+use super::leases::{CrowdedLink, LeaseTotals, Leases, Pace, PoolStatus};
 use leasehold_proto::pool::Pool;
 use leasehold_proto::time::{Lifetime, LocalTime};
 use leasehold_proto::words::{FrontendId, IaKind, PoolId};
@@ -84,7 +84,7 @@ pub struct PoolBudget {
     /// The MCLT until autonomy ends (R3).
     pub mclt: Lifetime,
     /// Known leases, and how long they last past autonomy; `None` before they were first counted.
-    pub known: Option<KnownLeases>,
+    pub known: Option<LeaseTotals>,
 }
 
 impl PoolBudget {

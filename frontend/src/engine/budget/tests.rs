@@ -24,7 +24,7 @@ fn pool(id: u32, name: &str, free: u64, autonomy_left: Duration) -> PoolBudget {
         autonomy: HOUR * 24,
         autonomy_left,
         mclt: Lifetime::from_wire(3600),
-        known: Some(KnownLeases { active: 100 - free, acknowledged_left: HOUR * 30 }),
+        known: Some(LeaseTotals { active: 100 - free, acknowledged_left: HOUR * 30 }),
     }
 }
 
@@ -92,7 +92,7 @@ fn fo_911_past_autonomy_it_says_what_known_leases_still_get_and_why_nobody_else_
     );
     budget.is_superseded = true;
     assert!(budget.sentence().contains("another process runs"), "{}", budget.sentence());
-    budget.pools[0].known = Some(KnownLeases { active: 3, acknowledged_left: Duration::ZERO });
+    budget.pools[0].known = Some(LeaseTotals { active: 3, acknowledged_left: Duration::ZERO });
     assert!(budget.sentence().contains("nothing is left of"), "{}", budget.sentence());
 }
 

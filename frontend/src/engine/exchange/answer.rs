@@ -50,7 +50,7 @@ impl<S: ReplySink> Desk<'_, S> {
     ) -> Result<Handled, Discard> {
         let Claimed { at, key, cause, went_unanswered } = claimed;
         let mut outcome = self.reply(at, sender, admitted, cause, occasion);
-        let is_kept = match (outcome, sender.message.client_id) {
+        let waits = match (outcome, sender.message.client_id) {
             // The message was parked for this reason before. The caller parks it again with its first arrival time, so
             // that its total wait does not grow.
             (Err(Discard::AdoptionPending), _) if occasion == Occasion::AskedAnew => true,
@@ -80,7 +80,7 @@ impl<S: ReplySink> Desk<'_, S> {
             }
             _ => false,
         };
-        if is_kept {
+        if waits {
             return Ok(Handled::Parked);
         }
         // If there is no room to park the message, it is answered with what is known now.

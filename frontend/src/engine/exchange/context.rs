@@ -12,7 +12,7 @@ use crate::codec::wire::{msg, opt};
 use crate::codec::{
     ClientMessage, EncodeError, Ia, IaKind, IaLease, MessageKind, RelayChain, TemporaryIa, Writer,
 };
-use crate::engine::leases::{IaRef, Known, Leases, NoLease};
+use crate::engine::leases::{IaRef, KnownLease, Leases, NoLease};
 use leasehold_proto::host::Host;
 use leasehold_proto::lease::{LeaseExtra, RelayData};
 use leasehold_proto::lifetimes::LifetimeWish;
@@ -153,7 +153,7 @@ impl<'a> Context<'a, '_> {
 
     /// Whether this server answers for a lease on record that its client does not name: one of its pools, or of a pool
     /// that was removed.
-    pub(super) fn answers_for(&self, lease: &Known) -> bool {
+    pub(super) fn answers_for(&self, lease: &KnownLease) -> bool {
         match self.topology.pool(lease.pool).filter(|pool| pool.range_of(lease.prefix).is_some()) {
             Some(pool) => pool.relationship == self.relationship.id,
             None => self.answers_for_named(lease),
@@ -166,7 +166,7 @@ impl<'a> Context<'a, '_> {
     /// The lease's pool, or the heir of a removed pool, may belong to other frontends now. Then the client rebinds to
     /// them at T2, and keeps its lease. If the client also names leases of this frontend, it gets a replacement here: a
     /// client can have only one server.
-    pub(super) fn answers_for_named(&self, lease: &Known) -> bool {
+    pub(super) fn answers_for_named(&self, lease: &KnownLease) -> bool {
         let is_ours = |pool: &Pool| self.topology.mine_of_pool(pool.id).is_some();
         let pool_of = |prefix| self.topology.pool_of(prefix).filter(|pool| pool.link == self.link.id);
         let own = self.topology.pool(lease.pool).filter(|pool| pool.range_of(lease.prefix).is_some());

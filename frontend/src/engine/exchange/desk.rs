@@ -107,7 +107,7 @@ impl<'e, S: ReplySink> Desk<'e, S> {
                         self.counters.answer(message_type, cause);
                         self.trace.answered(message_type, cause);
                     }
-                    Handled::Parked | Handled::Held => self.trace.kept(),
+                    Handled::Parked | Handled::Held => self.trace.waiting(),
                 }
                 Some(handled)
             }

@@ -5,9 +5,9 @@
 //! one new lease (SV-212). Source: RFC 9915 §18.3.2, §18.3.9; RFC 8168 §3.2.
 
 use super::context::{Context, length_hint, names};
-use super::plan::{IaAnswer, IaOutcome, Line, Status};
+use super::plan::{AnswerLine, IaAnswer, IaOutcome, Status};
 use crate::codec::{Discard, Ia, IaKind};
-use crate::engine::leases::{Given, IaRef, Known, Leases, LimitCorrection, NoLease, Wanted};
+use crate::engine::leases::{Given, IaRef, KnownLease, Leases, LimitCorrection, NoLease, Wanted};
 use leasehold_proto::lease::{LeaseExtra, LeaseState};
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::words::{PoolId, Prefix};
@@ -95,20 +95,23 @@ impl Wishes {
 }
 
 /// All records of an IA's binding.
-pub(super) fn known_leases(leases: &Leases, ia: IaRef<'_>) -> SmallVec<[Known; 2]> {
+pub(super) fn known_leases(leases: &Leases, ia: IaRef<'_>) -> SmallVec<[KnownLease; 2]> {
     let mut known = SmallVec::new();
     leases.leases_of(ia, &mut known);
     known
 }
 
 /// The leases of a binding that its client holds and for which this server answers.
-pub(super) fn held<'k>(cx: &'k Context<'_, '_>, known: &'k [Known]) -> impl Iterator<Item = Prefix> + 'k {
+pub(super) fn held<'k>(
+    cx: &'k Context<'_, '_>,
+    known: &'k [KnownLease],
+) -> impl Iterator<Item = Prefix> + 'k {
     known.iter().filter(|k| is_held(cx, k)).map(|k| k.prefix)
 }
 
 /// Whether the client holds this lease and may use it here. It may not if the address has become wrong for the link
 /// (SV-311, SV-332), or was reserved (R10).
-pub(super) fn is_held(cx: &Context<'_, '_>, lease: &Known) -> bool {
+pub(super) fn is_held(cx: &Context<'_, '_>, lease: &KnownLease) -> bool {
     lease.state == LeaseState::Active
         && cx.answers_for(lease)
         && !cx.is_off_link(lease.prefix)
@@ -116,32 +119,37 @@ pub(super) fn is_held(cx: &Context<'_, '_>, lease: &Known) -> bool {
 }
 
 /// How many leases of a binding the client holds on record but cannot use here. New leases replace them.
-pub(super) fn gone(cx: &Context<'_, '_>, known: &[Known]) -> usize {
-    let is_gone = |lease: &&Known| {
+pub(super) fn gone(cx: &Context<'_, '_>, known: &[KnownLease]) -> usize {
+    let is_gone = |lease: &&KnownLease| {
         lease.state == LeaseState::Active && (cx.is_off_link(lease.prefix) || lease.is_reserved)
     };
     known.iter().filter(is_gone).count()
 }
 
 /// The line for a lease that was given or extended now.
-pub(super) fn extended(given: Given) -> Line {
+pub(super) fn extended(given: Given) -> AnswerLine {
     let Given { prefix, preferred, valid, timers } = given;
-    Line { prefix, preferred, valid, extended: true, runs_out: false, timers }
+    AnswerLine { prefix, preferred, valid, extended: true, runs_out: false, timers }
 }
 
 /// The line for a lease that is not extended, with its remaining lifetimes (SV-210).
-pub(super) fn left(given: Given) -> Line {
-    Line { extended: false, ..extended(given) }
+pub(super) fn left(given: Given) -> AnswerLine {
+    AnswerLine { extended: false, ..extended(given) }
 }
 
 /// The line for a lease whose pool was removed. It runs out: its preferred lifetime is zero, and it is not extended
 /// (PD-14).
-pub(super) fn running_out(given: Given) -> Line {
-    Line { preferred: Lifetime::ZERO, runs_out: true, ..left(given) }
+pub(super) fn running_out(given: Given) -> AnswerLine {
+    AnswerLine { preferred: Lifetime::ZERO, runs_out: true, ..left(given) }
 }
 
 /// The line for a held lease that cannot be extended now, with its remaining lifetimes; `None` if no time remains.
-pub(super) fn rest_of(cx: &Context<'_, '_>, leases: &Leases, ia: IaRef<'_>, prefix: Prefix) -> Option<Line> {
+pub(super) fn rest_of(
+    cx: &Context<'_, '_>,
+    leases: &Leases,
+    ia: IaRef<'_>,
+    prefix: Prefix,
+) -> Option<AnswerLine> {
     let rest = leases.remaining(cx.now, ia, prefix)?;
     Some(if leases.runs_out(prefix) { running_out(rest) } else { left(rest) })
 }

@@ -13,7 +13,7 @@ use super::fixed::is_up_to_date;
 use super::giving::{extend_held, is_held};
 use super::plan::IaAnswer;
 use crate::codec::{Discard, Ia, MessageKind};
-use crate::engine::leases::{IaRef, Known, Leases, Owner};
+use crate::engine::leases::{IaRef, KnownLease, Leases, Owner};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::words::{BindingKey, Prefix};
@@ -53,7 +53,7 @@ pub(super) fn judge(
     cx: &Context<'_, '_>,
     leases: &Leases,
     ia: &Ia<'_>,
-    known: &[Known],
+    known: &[KnownLease],
     prefix: Prefix,
 ) -> ListedLease {
     let record = known.iter().find(|record| record.prefix == prefix);
@@ -120,12 +120,12 @@ fn reserved(
     cx: &Context<'_, '_>,
     leases: &Leases,
     ia: &Ia<'_>,
-    record: Option<&Known>,
+    record: Option<&KnownLease>,
     prefix: Prefix,
 ) -> ListedLease {
     let first = cx.message.ias_of(ia.kind).find(|ia| names(ia).any(|name| name == prefix));
     let is_held =
-        |record: &Known| record.state == LeaseState::Active && leases.is_autonomous(cx.now, record.pool);
+        |record: &KnownLease| record.state == LeaseState::Active && leases.is_autonomous(cx.now, record.pool);
     if first.is_some_and(|first| first.iaid != ia.iaid) {
         ListedLease::OfAnotherIa
     } else if is_up_to_date(leases) || record.is_some_and(is_held) {
@@ -187,7 +187,7 @@ pub(super) fn extend_recorded(
     cx: &Context<'_, '_>,
     leases: &mut Leases,
     ia: IaRef<'_>,
-    known: &[Known],
+    known: &[KnownLease],
     prefix: Prefix,
     answer: &mut IaAnswer,
 ) -> ListedLease {
@@ -195,7 +195,7 @@ pub(super) fn extend_recorded(
         return ListedLease::Recorded;
     }
     let record = known.iter().find(|record| record.prefix == prefix);
-    let is_over = |record: &Known| {
+    let is_over = |record: &KnownLease| {
         leases.cluster_time_at_most(cx.now).is_some_and(|now| record.valid_until <= now)
             && leases.runs_out(prefix)
     };

@@ -54,7 +54,7 @@ impl Status {
 
 /// One lease as the answer lists it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Line {
+pub(super) struct AnswerLine {
     pub(super) prefix: Prefix,
     pub(super) preferred: Lifetime,
     pub(super) valid: Lifetime,
@@ -66,7 +66,7 @@ pub(super) struct Line {
     pub(super) timers: pool::Timers,
 }
 
-impl Line {
+impl AnswerLine {
     /// A lease that its client is to stop using.
     pub(super) fn withdrawn(prefix: Prefix) -> Self {
         let timers = pool::Timers::default();
@@ -97,7 +97,7 @@ pub(super) enum IaOutcome {
 pub(super) struct IaAnswer {
     pub(super) kind: IaKind,
     pub(super) iaid: u32,
-    pub(super) lines: SmallVec<[Line; 2]>,
+    pub(super) lines: SmallVec<[AnswerLine; 2]>,
     pub(super) status: Option<Status>,
     pub(super) outcome: IaOutcome,
     /// Why no lease could be given, for traces.
@@ -118,7 +118,7 @@ impl IaAnswer {
     }
 
     fn resizes(&self) -> bool {
-        let replaces = |new: &Line, old: &Line| {
+        let replaces = |new: &AnswerLine, old: &AnswerLine| {
             old.prefix.bits() == new.prefix.bits() && old.prefix != new.prefix && old.valid == Lifetime::ZERO
         };
         // Few lines are extended, however many a client names.
@@ -133,7 +133,7 @@ impl IaAnswer {
 
     /// Tells the client to stop using a lease (SV-332).
     pub(super) fn withdraw(&mut self, prefix: Prefix) {
-        self.lines.push(Line::withdrawn(prefix));
+        self.lines.push(AnswerLine::withdrawn(prefix));
     }
 
     /// Puts leases for use before leases to drop: dibbler-client stops reading at the first lease that it is to drop.
@@ -218,7 +218,7 @@ impl Plan {
     /// Leaves out the last half of the leases that the client is to drop or that run out, and then IAs without content.
     /// Returns false if there were no such leases.
     pub(super) fn halve_withdrawn(&mut self) -> bool {
-        let is_withdrawn = |line: &Line| line.runs_out || line.valid == Lifetime::ZERO;
+        let is_withdrawn = |line: &AnswerLine| line.runs_out || line.valid == Lifetime::ZERO;
         let withdrawn = self.ias.iter().flat_map(|ia| &ia.lines).filter(|line| is_withdrawn(line)).count();
         let mut kept = 0;
         for ia in &mut self.ias {
@@ -297,7 +297,7 @@ impl Plan {
             let has_successor = ia.has_extended();
             let until = if has_successor { t2 } else { NEARLY_OVER.min(t2) };
             for line in ia.lines.iter_mut().filter(|line| line.runs_out && line.valid <= until) {
-                *line = Line::withdrawn(line.prefix);
+                *line = AnswerLine::withdrawn(line.prefix);
                 ia.refusal = ia.refusal.or((!has_successor).then_some(NoLease::Dry));
             }
         }
@@ -343,8 +343,8 @@ impl Plan {
 mod tests {
     use super::*;
 
-    fn line(preferred: u32, valid: u32, extended: bool) -> Line {
-        Line {
+    fn line(preferred: u32, valid: u32, extended: bool) -> AnswerLine {
+        AnswerLine {
             prefix: Prefix::address(1),
             preferred: Lifetime::from_wire(preferred),
             valid: Lifetime::from_wire(valid),
@@ -354,7 +354,7 @@ mod tests {
         }
     }
 
-    fn ia(kind: IaKind, lines: &[Line], outcome: IaOutcome) -> IaAnswer {
+    fn ia(kind: IaKind, lines: &[AnswerLine], outcome: IaOutcome) -> IaAnswer {
         IaAnswer {
             kind,
             iaid: 1,
@@ -380,7 +380,7 @@ mod tests {
 
     #[test]
     fn sv_207_sv_208_of_leases_with_other_parts_the_earliest_t1_and_t2_count() {
-        let with = |preferred, t1_permille, t2_permille| Line {
+        let with = |preferred, t1_permille, t2_permille| AnswerLine {
             timers: pool::Timers { t1_permille, t2_permille },
             ..line(preferred, 2000, true)
         };
@@ -439,7 +439,7 @@ mod tests {
         for (left, alone, told) in
             [(2000, 2000, 2000), (801, 801, 801), (800, 800, 0), (121, 121, 0), (120, 0, 0), (1, 0, 0)]
         {
-            let old = Line { runs_out: true, ..line(0, left, false) };
+            let old = AnswerLine { runs_out: true, ..line(0, left, false) };
             let extended = ia(IaKind::Pd, &[line(1000, 2000, true)], IaOutcome::Listed);
             let mut p = plan(vec![ia(IaKind::Na, &[old, line(0, 900, false)], IaOutcome::Listed), extended]);
             p.withdraw_what_ends();
@@ -457,7 +457,7 @@ mod tests {
 
     #[test]
     fn pd_14_while_the_successor_is_still_to_come_the_old_lease_stays_and_is_asked_for_soon() {
-        let old = Line { runs_out: true, ..line(0, 700, false) };
+        let old = AnswerLine { runs_out: true, ..line(0, 700, false) };
         let extended = ia(IaKind::Pd, &[line(1000, 2000, true)], IaOutcome::Listed);
         let mut p = plan(vec![ia(IaKind::Na, &[old], IaOutcome::NotNow), extended]);
         p.withdraw_what_ends();

@@ -8,7 +8,7 @@ use super::context::Context;
 use super::plan::{Body, Plan};
 use crate::codec::wire::{msg, opt};
 use crate::codec::{Discard, EncodeError, Writer};
-use crate::engine::leases::{Leases, NoRegistration, RegistrationFate};
+use crate::engine::leases::{Leases, NoRegistration, RegistrationOutcome};
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::words::Prefix;
 
@@ -23,7 +23,7 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
         && !cx.host.is_some_and(|host| host.fixed.iter().any(|fixed| fixed.contains(address)))
         && !leases.is_in_prefix_of(cx.link.id, cx.duid, told.address)
     {
-        leases.note_registration(RegistrationFate::OffLink, told.address, cx.link.id);
+        leases.note_registration(RegistrationOutcome::OffLink, told.address, cx.link.id);
         return Err(Discard::RegistrationOffLink);
     }
     let valid = Lifetime::from_wire(told.valid_secs);

@@ -12,10 +12,10 @@ use super::giving::{
     Wishes, adopt, extend_held, extended, gone, held, is_held, known_leases, leave_alone, look_once, refuse,
 };
 use super::listed::{ListedLease, extend_recorded, judge};
-use super::plan::{IaAnswer, IaOutcome, Line, Plan, Status};
+use super::plan::{AnswerLine, IaAnswer, IaOutcome, Plan, Status};
 use super::second_best::leave_first_copy;
 use crate::codec::{Discard, Ia};
-use crate::engine::leases::{IaRef, Known, Leases, NoLease, Wanted};
+use crate::engine::leases::{IaRef, KnownLease, Leases, NoLease, Wanted};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::words::Prefix;
@@ -190,14 +190,14 @@ fn moved(
     cx: &Context<'_, '_>,
     leases: &mut Leases,
     ia: &Ia<'_>,
-    (known, listed): (&[Known], &Prefixes),
+    (known, listed): (&[KnownLease], &Prefixes),
 ) -> Option<IaAnswer> {
     // The pool may have moved to another logical server of this frontend, while the client still addresses the old one.
-    let is_its = |lease: &Known| {
+    let is_its = |lease: &KnownLease| {
         let is_listed = lease.state == LeaseState::Active && listed.contains(&lease.prefix);
         is_held(cx, lease) || is_listed && cx.answers_for_named(lease) && !cx.is_off_link(lease.prefix)
     };
-    let has_left = |lease: &&Known| {
+    let has_left = |lease: &&KnownLease| {
         cx.is_shut_out_of(lease.pool) && is_its(lease) && leases.offers(lease.pool, lease.prefix)
     };
     let old = known.iter().find(has_left)?.prefix;
@@ -225,7 +225,7 @@ fn moved(
 
 /// PD-14: a listed lease that runs out, if the answer extends none.
 fn ending(leases: &Leases, answer: &IaAnswer) -> Option<Prefix> {
-    let is_ending = |line: &&Line| line.valid > Lifetime::ZERO && leases.runs_out(line.prefix);
+    let is_ending = |line: &&AnswerLine| line.valid > Lifetime::ZERO && leases.runs_out(line.prefix);
     if answer.has_extended() { None } else { answer.lines.iter().find(is_ending).map(|line| line.prefix) }
 }
 
@@ -236,7 +236,7 @@ fn replace(
     cx: &Context<'_, '_>,
     leases: &mut Leases,
     ia: &Ia<'_>,
-    known: &[Known],
+    known: &[KnownLease],
     old: Prefix,
     answer: &mut IaAnswer,
 ) {
@@ -289,7 +289,7 @@ fn make_binding(
     cx: &Context<'_, '_>,
     leases: &mut Leases,
     ia: &Ia<'_>,
-    (known, unclaimed): (&[Known], &[Prefix]),
+    (known, unclaimed): (&[KnownLease], &[Prefix]),
     when_unknown: WhenUnknown,
     answer: &mut IaAnswer,
 ) {

@@ -9,7 +9,7 @@ use super::context::Context;
 use super::exclude;
 use super::link::comes_from_neighbour;
 use super::options::{OptionSet, each_chosen, supplied_by_relays};
-use super::plan::{Body, IaAnswer, Line, Plan, Status};
+use super::plan::{AnswerLine, Body, IaAnswer, Plan, Status};
 use super::{legacy, register};
 use crate::codec::wire::{CLIENT_PORT, msg, opt};
 use crate::codec::{
@@ -63,7 +63,7 @@ pub(super) fn has_room(cx: &Context<'_, '_>, message_len: usize, out: &mut Vec<u
     if message_len + OWN_LEN_MAX + cx.message.ias.len() * IA_LEN_MAX <= PAYLOAD_LEN_MAX {
         return true;
     }
-    let line = Line { extended: true, ..Line::withdrawn(Prefix::address(0)) };
+    let line = AnswerLine { extended: true, ..AnswerLine::withdrawn(Prefix::address(0)) };
     let with_a_lease = |ia| {
         let mut answer = IaAnswer::to(ia);
         answer.lines.push(line);

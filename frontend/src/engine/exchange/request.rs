@@ -10,10 +10,10 @@ use super::giving::{
     Wishes, adopt, extend_held, extended, gone, is_held, known_leases, leave_alone, look_once, refuse,
     rest_of,
 };
-use super::plan::{IaAnswer, Line, Plan, Status};
+use super::plan::{AnswerLine, IaAnswer, Plan, Status};
 use super::second_best::leave_first_copy;
 use crate::codec::{Discard, Ia, IaKind, MessageKind};
-use crate::engine::leases::{Given, Known, Leases, NoLease};
+use crate::engine::leases::{Given, KnownLease, Leases, NoLease};
 use leasehold_proto::words::Prefix;
 use smallvec::SmallVec;
 use std::ops::RangeInclusive;
@@ -136,7 +136,7 @@ impl Holdings {
     /// 1. If it names a prefix that it has, it keeps that one, whatever else it asks for.
     /// 2. Else it gets a prefix that it names, as it was advertised, unless it has one of the same length.
     /// 3. Else it gets one of the length that it asks for, or of the longest one that is shorter.
-    fn follow_hints(&mut self, cx: &Context<'_, '_>, leases: &Leases, ia: &Ia<'_>, known: &[Known]) {
+    fn follow_hints(&mut self, cx: &Context<'_, '_>, leases: &Leases, ia: &Ia<'_>, known: &[KnownLease]) {
         if let Some(kept) = self.kept.iter().copied().find(|prefix| names(ia).any(|name| name == *prefix)) {
             keep_length(&mut self.kept, kept.len_bits());
             return;
@@ -185,7 +185,7 @@ impl Holdings {
         &self,
         refusal: NoLease,
         answer: &mut IaAnswer,
-        rest_of: impl Fn(Prefix) -> Option<Line>,
+        rest_of: impl Fn(Prefix) -> Option<AnswerLine>,
     ) {
         if refusal != NoLease::NotNow {
             answer.lines.extend(self.ending.iter().filter_map(|prefix| rest_of(*prefix)));

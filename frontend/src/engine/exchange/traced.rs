@@ -9,7 +9,7 @@ use super::desk::{Desk, Occasion};
 use super::giving::known_leases;
 use super::link::LinkBy;
 use super::parked::Waiting;
-use super::plan::{IaAnswer, Line, Plan, Status};
+use super::plan::{AnswerLine, IaAnswer, Plan, Status};
 use crate::codec::reply::{ServerMessage, unwrap_relay_reply};
 use crate::codec::wire::{msg, opt};
 use crate::codec::{IaKind, MessageKind};
@@ -103,18 +103,18 @@ pub(super) fn held(event: &mut TraceEvent) {
 
 /// The client's leases and their states before the answer.
 #[derive(Debug)]
-pub(super) struct Before(Vec<(Prefix, LeaseState)>);
+pub(super) struct LeasesBefore(Vec<(Prefix, LeaseState)>);
 
 /// Reads the client's leases before the plan is made.
-pub(super) fn before(cx: &Context<'_, '_>, leases: &Leases) -> Before {
+pub(super) fn before(cx: &Context<'_, '_>, leases: &Leases) -> LeasesBefore {
     let known = cx.message.ias.iter().flat_map(|ia| known_leases(leases, cx.ia_ref(ia)));
-    Before(known.map(|known| (known.prefix, known.state)).collect())
+    LeasesBefore(known.map(|known| (known.prefix, known.state)).collect())
 }
 
 /// Notes the answer that was planned and written.
 pub(super) fn answer(
     event: &mut TraceEvent,
-    before: &Before,
+    before: &LeasesBefore,
     plan: &Plan,
     cx: &Context<'_, '_>,
     leases: &Leases,
@@ -169,10 +169,10 @@ fn ia_told(
     plan: &Plan,
     cx: &Context<'_, '_>,
     leases: &Leases,
-    before: &Before,
+    before: &LeasesBefore,
 ) -> v1::TraceIa {
     let timers = if ia.lines.is_empty() { Default::default() } else { plan.timers() };
-    let lease = |line: &Line| {
+    let lease = |line: &AnswerLine| {
         let pool = cx.topology.pool_of(line.prefix).filter(|pool| pool.kind == ia.kind);
         v1::TraceLease {
             prefix: Some(line.prefix.into()),
@@ -198,7 +198,7 @@ fn ia_told(
     }
 }
 
-fn what(line: &Line, plan: &Plan, before: &Before) -> &'static str {
+fn what(line: &AnswerLine, plan: &Plan, before: &LeasesBefore) -> &'static str {
     let was = before.0.iter().find(|(prefix, _)| *prefix == line.prefix).map(|(_, state)| *state);
     match (line.valid > Lifetime::ZERO, line.extended, was) {
         (false, ..) => "withdrawn",

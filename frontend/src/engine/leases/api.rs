@@ -35,7 +35,7 @@ impl Eq for IaRef<'_> {}
 
 /// One lease of a binding as this frontend knows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Known {
+pub struct KnownLease {
     /// What is leased.
     pub prefix: Prefix,
     /// The pool generation of the lease.

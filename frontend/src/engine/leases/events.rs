@@ -115,7 +115,11 @@ impl Leases {
         self.network.set(Arc::clone(network), &self.frontend);
         self.fixed.configure(network);
         self.records.count_ports(self.network.all_limits());
-        self.ranges.configure(self.network.pools_with_reserved(), self.session.epoch(), self.is_loaded());
+        self.ranges.configure(
+            self.network.pools_with_special_addresses(),
+            self.session.epoch(),
+            self.is_loaded(),
+        );
         if !self.is_loaded() {
             self.forget_leases_of_joined(&relationships_before);
         }

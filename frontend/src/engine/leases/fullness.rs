@@ -5,7 +5,7 @@
 //! ranges, or in closed ranges.
 
 use super::Leases;
-use super::ranges::Reserved;
+use super::ranges::SpecialAddresses;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::words::PoolId;
 use std::time::Duration;
@@ -47,7 +47,7 @@ impl Leases {
             return Some(Fullness { taken, ended: 0, size: last.saturating_add(1), ask_in });
         }
         let on_link = self.network()?.link(pool.link).map_or(&[][..], |link| &link.prefixes);
-        let reserved = Reserved::of(pool, on_link);
+        let reserved = SpecialAddresses::of(pool, on_link);
         let slots = (0..=last).map(|slot| pool.geometry.prefix_at(slot));
         let (mut taken, mut ended, mut size) = (0, 0, 0);
         for prefix in slots.filter(|prefix| !reserved.has(*prefix)) {

@@ -35,17 +35,17 @@ mod time;
 mod tests;
 
 pub use acceptors::Acceptor;
-pub use api::{Given, IaRef, Known, LimitCorrection, News, NoLease, NoRegistration, Owner, Wanted};
+pub use api::{Given, IaRef, KnownLease, LimitCorrection, News, NoLease, NoRegistration, Owner, Wanted};
 pub use bounds::{ClientAtLimit, CrowdedLink};
 pub use fixed::NoFixed;
 pub use fullness::Fullness;
-pub use noted::{RegistrationFate, RegistrationNote};
+pub use noted::{RegistrationNote, RegistrationOutcome};
 pub(super) use own_network::PoolIndex;
 pub use partners::Service;
 pub(super) use records::{path_to_port, write_path};
 pub(super) use session::CATCH_UP_WITHIN;
 pub use status::{LeasesStatus, PoolStatus};
-pub use survey::{KnownLeases, Pace};
+pub use survey::{LeaseTotals, Pace};
 pub use time::CommitWait;
 
 use super::Limits;
@@ -187,12 +187,14 @@ impl Leases {
     /// Puts every lease of an IA's binding into `out`, which is cleared first, in the order of prefixes. Free leases
     /// are those that the IA had last; they may go to somebody else at any moment. At most 64 held and 16 free leases
     /// are given.
-    pub fn leases_of(&self, ia: IaRef<'_>, out: &mut SmallVec<[Known; 2]>) {
+    pub fn leases_of(&self, ia: IaRef<'_>, out: &mut SmallVec<[KnownLease; 2]>) {
         out.clear();
         let (held, free) = self.records.held_and_free(ia);
         out.extend(
-            held.chain(free)
-                .map(|record| Known { is_reserved: self.is_reserved(record.prefix()), ..record.known() }),
+            held.chain(free).map(|record| KnownLease {
+                is_reserved: self.is_reserved(record.prefix()),
+                ..record.known()
+            }),
         );
         out.sort_unstable_by_key(|known| known.prefix);
     }
@@ -204,7 +206,7 @@ impl Leases {
         link: LinkId,
         duid: &[u8],
         client_hash: u64,
-    ) -> impl Iterator<Item = (&BindingKey, Known)> {
+    ) -> impl Iterator<Item = (&BindingKey, KnownLease)> {
         let held = self.records.held_by_client(link, duid, client_hash);
         held.filter(|(_, record)| record.state() == LeaseState::Active)
             .map(|(key, record)| (key, record.known()))

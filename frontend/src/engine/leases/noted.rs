@@ -12,7 +12,7 @@ const NOTES_MAX: usize = 20;
 
 /// What became of a registration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RegistrationFate {
+pub enum RegistrationOutcome {
     /// Nobody had registered the address before.
     Registered,
     /// Another client had registered it; the new registration replaces that one.
@@ -27,7 +27,7 @@ pub enum RegistrationFate {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RegistrationNote {
     /// What became of it.
-    pub fate: RegistrationFate,
+    pub fate: RegistrationOutcome,
     /// The registered address.
     pub address: u128,
     /// The link of the client.
@@ -43,7 +43,7 @@ pub(super) struct RegistrationNotes {
 
 impl Leases {
     /// Notes what became of a registration.
-    pub fn note_registration(&mut self, fate: RegistrationFate, address: u128, link: LinkId) {
+    pub fn note_registration(&mut self, fate: RegistrationOutcome, address: u128, link: LinkId) {
         let RegistrationNotes { notes, left_out } = &mut self.registration_notes;
         if notes.len() < NOTES_MAX {
             notes.push(RegistrationNote { fate, address, link });

@@ -1,7 +1,7 @@
 //! The network configuration as one frontend sees it: the pools of its relationships, found by id and by address
 //! ([`PoolIndex`], which the exchange uses for all pools).
 
-use super::ranges::Reserved;
+use super::ranges::SpecialAddresses;
 use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::network::{Limits, Network};
 use leasehold_proto::pool::Pool;
@@ -96,13 +96,13 @@ impl OwnNetwork {
     }
 
     /// All of this frontend's pools, each with its reserved addresses.
-    pub(super) fn pools_with_reserved(&self) -> impl Iterator<Item = (&Pool, Reserved)> {
+    pub(super) fn pools_with_special_addresses(&self) -> impl Iterator<Item = (&Pool, SpecialAddresses)> {
         let links = self.network.iter().flat_map(|network| &network.links);
         let prefixes: BTreeMap<LinkId, &[Prefix]> =
             links.map(|link| (link.id, link.prefixes.as_slice())).collect();
         self.pools().map(move |pool| {
             let on_link = prefixes.get(&pool.link).copied().unwrap_or_default();
-            (pool, Reserved::of(pool, on_link))
+            (pool, SpecialAddresses::of(pool, on_link))
         })
     }
 }

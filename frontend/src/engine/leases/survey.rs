@@ -3,7 +3,7 @@
 //!
 //! Owns one pass over the records at a time, and the result of the last complete one. For each pool this is the number
 //! of Active leases and the latest `acked_until`. Draws no conclusions: `engine::budget` does. The pass also
-//! drops leases that this frontend need not know any more. In: calls now and then. Out: [`KnownLeases`] and [`Pace`].
+//! drops leases that this frontend need not know any more. In: calls now and then. Out: [`LeaseTotals`] and [`Pace`].
 //!
 //! Invariants: a call reads a bounded number of records, and a result belongs to one session. While the store is out
 //! of reach, no acknowledgement comes (FO-409). So the first pass after the connection is lost stays right for the
@@ -29,7 +29,7 @@ const ENDED_FOR: Duration = Duration::from_secs(600);
 
 /// What the last pass over all records found for one pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct KnownLeases {
+pub struct LeaseTotals {
     /// Active leases, whoever gave them. An expired lease stays among them until the store has ended it.
     pub active: u64,
     /// Time from now until the latest `acked_until`. Past the autonomy deadline, no client can be promised more than
@@ -172,12 +172,12 @@ impl Leases {
 
     /// What is known of a pool's leases; `None` before the first pass of the session is complete.
     #[must_use]
-    pub fn known_leases(&self, now: LocalTime, pool: PoolId) -> Option<KnownLeases> {
+    pub fn known_leases(&self, now: LocalTime, pool: PoolId) -> Option<LeaseTotals> {
         let found = self.survey.found.as_ref().filter(|_| self.survey.epoch == self.session.epoch())?;
         let sums = found.get(&pool).copied().unwrap_or_default();
         let cluster_now = self.cluster_time_at_most(now);
         let left = |at| sums.furthest.saturating_since(at);
-        Some(KnownLeases { active: sums.active, acknowledged_left: cluster_now.map_or(Duration::ZERO, left) })
+        Some(LeaseTotals { active: sums.active, acknowledged_left: cluster_now.map_or(Duration::ZERO, left) })
     }
 
     /// How fast new leases were given from a pool, over at most the last ten minutes.

@@ -173,7 +173,7 @@ impl TraceLog {
     }
 
     /// Notes that the message or its answer is kept.
-    pub(in crate::engine) fn kept(&mut self) {
+    pub(in crate::engine) fn waiting(&mut self) {
         let Some(event) = self.current.as_deref_mut() else { return };
         "kept".clone_into(&mut event.decision);
         if event.reason.is_empty() {

@@ -3,6 +3,7 @@
 use super::record::ReservationRecord;
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::records::Records;
+use crate::machine::rows::FromDisk;
 use crate::machine::{Machine, STEP_MAX};
 use leasehold_proto::convert::{self, ConvertError};
 use leasehold_proto::host::{Access, FixedBounds, HostEvent, Lengths, Reservation};
@@ -161,7 +162,8 @@ impl ReservationTable {
     }
 
     /// Adds a record as its row has it.
-    pub(in crate::machine) fn read(&mut self, row: &v1::ReservationRow) -> Result<(), ConvertError> {
+    pub(in crate::machine) fn read(&mut self, row: FromDisk<v1::ReservationRow>) -> Result<(), ConvertError> {
+        let row = &row.into_record();
         let record = ReservationRecord::from_row(row)?;
         self.index(&record);
         self.records.read(record.shared.prefix, record);

@@ -2,6 +2,7 @@
 
 use crate::machine::Machine;
 use crate::machine::records::Records;
+use crate::machine::rows::FromDisk;
 use leasehold_proto::host::{Host, HostKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Deref};
@@ -46,7 +47,8 @@ impl HostTable {
     }
 
     /// Adds a host as its row has it.
-    pub(in crate::machine) fn read(&mut self, number: u64, host: Host) {
+    pub(in crate::machine) fn read(&mut self, number: u64, host: FromDisk<Host>) {
+        let host = host.into_record();
         self.index(number, &host);
         self.records.read(number, Arc::new(host));
     }

@@ -7,7 +7,7 @@
 //! send an inquiry. [`Machine::promiser_of`] says who can answer it. Does not know how often a frontend asks: frontends
 //! limit the rate.
 
-use super::update::Home;
+use super::update::LeasePool;
 use crate::machine::Machine;
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::ranges::RangeUse;
@@ -37,7 +37,7 @@ impl Machine {
         epoch: Epoch,
         update: &LeaseUpdate,
         record: Option<&Lease>,
-        home: Home,
+        home: LeasePool,
         out: &mut Applied,
     ) -> Result<(), UpdateRefusal> {
         match record {

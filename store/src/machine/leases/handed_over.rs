@@ -1,6 +1,6 @@
 //! Leases that a frontend knew of a lost cluster, and that the export lacks (`handover`).
 
-use super::update::Home;
+use super::update::LeasePool;
 use crate::machine::Machine;
 use crate::machine::outcome::{Applied, Audience};
 use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
@@ -29,7 +29,7 @@ impl Machine {
                 && (pool.kind, pool.link) == (update.binding.kind, update.binding.link)
         });
         let Some(state) = fits else { return false };
-        let home = Home { pool: state.pool.id, relationship: state.pool.relationship };
+        let home = LeasePool { pool: state.pool.id, relationship: state.pool.relationship };
         let mut budget = 16;
         if self.held_by_others(home.pool, update.prefix.bits(), update.prefix.last_bits(), &mut budget) {
             return false;

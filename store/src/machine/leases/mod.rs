@@ -11,7 +11,6 @@ mod expiry;
 mod forgetting;
 mod freeing;
 mod handed_over;
-mod queues;
 mod table;
 mod told_times;
 mod update;

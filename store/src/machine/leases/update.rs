@@ -17,12 +17,12 @@ use std::sync::Arc;
 
 /// Where a lease belongs now. The session may not have read yet that another pool has its address.
 #[derive(Clone, Copy)]
-pub(super) struct Home {
+pub(super) struct LeasePool {
     pub(super) pool: PoolId,
     pub(super) relationship: RelationshipId,
 }
 
-impl Home {
+impl LeasePool {
     /// Who is told of a lease that a session has changed. `with_sender`: that session, too.
     fn audience(self, sender: Epoch, with_sender: bool) -> Audience {
         if with_sender {
@@ -47,7 +47,7 @@ impl Machine {
         if !fits {
             return Err(UpdateRefusal::UnknownPool);
         }
-        let home = Home { pool: pool.pool.id, relationship: pool.pool.relationship };
+        let home = LeasePool { pool: pool.pool.id, relationship: pool.pool.relationship };
         let record = self.leases.get(&update.prefix).cloned();
         self.fence(epoch, update, pool, record.as_deref())?;
         let bounded = (self.format >= FORMAT_TIMES_BOUNDED)
@@ -88,7 +88,7 @@ impl Machine {
         });
         // If its frontend left the configuration, `acked_until` does not count: the session could keep raising it and
         // never be dead for certain. The store still waits for what the session promised (R2).
-        let same_holding = same_holding.filter(|_| self.is_kept(session));
+        let same_holding = same_holding.filter(|_| self.is_extendable(session));
         let acked_until = same_holding.map_or(ClusterTime::ZERO, |r| r.acked_until);
         if self.is_dead(session, pool, acked_until) && !is_off(Mechanism::LateUpdates) {
             return Err(UpdateRefusal::Fenced);
@@ -127,7 +127,7 @@ impl Machine {
         &mut self,
         epoch: Epoch,
         update: &LeaseUpdate,
-        home: Home,
+        home: LeasePool,
         out: &mut Applied,
     ) -> Result<(), UpdateRefusal> {
         let is_granted = self.owns_range(epoch, update) && !self.reservations.bars(update.prefix);
@@ -145,7 +145,7 @@ impl Machine {
     /// The log index since which sessions may know of a holding that this session creates now. A session that was
     /// superseded, or whose frontend left the relationship, created it before it read of that. Nobody else was told of
     /// the holding before now, but that session itself knows it.
-    fn born(&self, epoch: Epoch, home: Home) -> LogIndex {
+    fn born(&self, epoch: Epoch, home: LeasePool) -> LogIndex {
         let Some(session) = self.sessions.get(&epoch) else { return self.applied };
         let superseded = session.superseded_by.map(|_| session.superseded_index);
         let left = self.left_at(home.relationship, session);
@@ -153,7 +153,7 @@ impl Machine {
     }
 
     /// A new holding of an address: acked_until begins anew (R2).
-    pub(super) fn fresh_lease(&self, epoch: Epoch, update: &LeaseUpdate, home: Home) -> Lease {
+    pub(super) fn fresh_lease(&self, epoch: Epoch, update: &LeaseUpdate, home: LeasePool) -> Lease {
         Lease {
             prefix: update.prefix,
             pool: home.pool,
@@ -179,7 +179,7 @@ impl Machine {
         epoch: Epoch,
         update: &LeaseUpdate,
         record: &Lease,
-        home: Home,
+        home: LeasePool,
         out: &mut Applied,
     ) -> Result<(), UpdateRefusal> {
         if record.state == LeaseState::Free {

@@ -2,6 +2,7 @@
 
 use super::spans::{Spans, Unread};
 use crate::machine::records::Records;
+use crate::machine::rows::FromDisk;
 use leasehold_proto::convert::address;
 use leasehold_proto::network::stored_pool;
 use leasehold_proto::pool::Pool;
@@ -226,7 +227,8 @@ impl PoolTable {
     }
 
     /// Adds a pool as its row has it.
-    pub(in crate::machine) fn read(&mut self, id: PoolId, state: PoolState) {
+    pub(in crate::machine) fn read(&mut self, id: PoolId, state: FromDisk<PoolState>) {
+        let state = state.into_record();
         self.records.read(id, state);
     }
 

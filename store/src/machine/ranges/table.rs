@@ -1,9 +1,10 @@
 //! The table of ranges: records, and the indexes by owner and by pool.
 //!
-//! [`RangeTable::set`] is the only way to change a record. So its row is written and the indexes follow, and a range
+//! Only the table changes or removes a record. So its row is written and the indexes follow, and a range
 //! has at most one owner at any time (R1). Does not know which session should get a range.
 
 use crate::machine::records::Records;
+use crate::machine::rows::FromDisk;
 use leasehold_proto::v1;
 use leasehold_proto::words::{Epoch, PoolId, RangeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -166,7 +167,8 @@ impl RangeTable {
     }
 
     /// Adds a record as its row has it.
-    pub(in crate::machine) fn read(&mut self, range: RangeId, state: RangeState) {
+    pub(in crate::machine) fn read(&mut self, range: RangeId, state: FromDisk<RangeState>) {
+        let state = state.into_record();
         self.records.read(range, state);
         self.index(range, true);
     }
@@ -266,7 +268,7 @@ impl RangeTable {
     pub(in crate::machine) fn check(&self) -> Result<(), String> {
         let mut anew = Self::default();
         for (range, state) in self.records.iter() {
-            anew.read(*range, *state);
+            anew.set(*range, *state);
         }
         if anew.owned != self.owned || anew.by_owner != self.by_owner {
             return Err("the index of owners is not what the ranges say".to_owned());

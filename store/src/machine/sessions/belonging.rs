@@ -180,7 +180,7 @@ impl Machine {
     }
 
     /// Whether the configuration allows that a session's autonomy is extended.
-    pub(in crate::machine) fn is_kept(&self, session: &Session) -> bool {
+    pub(in crate::machine) fn is_extendable(&self, session: &Session) -> bool {
         self.format < FORMAT_BELONGING || self.names(&session.frontend)
     }
 }

@@ -17,7 +17,7 @@ impl Machine {
     pub(in crate::machine) fn may_extend(&self, session: &Session) -> bool {
         let is_past = session.is_gone() || self.time >= self.deadline_of(session);
         let may = !is_past || (is_off(Mechanism::NoExtensionPastDeadline) && session.superseded_by.is_none());
-        may && !session.closed && self.is_kept(session)
+        may && !session.closed && self.is_extendable(session)
     }
 
     pub(super) fn extend(&mut self, epoch: Epoch) -> bool {

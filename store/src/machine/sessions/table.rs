@@ -1,6 +1,7 @@
 //! The table of sessions, and which of them is the current one of its frontend.
 
 use crate::machine::records::Records;
+use crate::machine::rows::FromDisk;
 use leasehold_proto::session::HostProof;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::v1;
@@ -164,7 +165,8 @@ impl SessionTable {
     }
 
     /// Adds a session as its row has it.
-    pub(in crate::machine) fn read(&mut self, epoch: Epoch, session: Session) {
+    pub(in crate::machine) fn read(&mut self, epoch: Epoch, session: FromDisk<Session>) {
+        let session = session.into_record();
         if session.superseded_by.is_none() {
             self.current.insert(session.frontend.clone(), epoch);
         }

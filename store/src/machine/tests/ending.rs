@@ -2,7 +2,7 @@
 //! lease from becoming free.
 
 use super::lab::{AUTONOMY_SECS, Lab, MCLT_SECS, VALID_SECS, address, frontend, network};
-use crate::machine::{Applied, Command, DeclareRefusal, Outcome, RangeStanding};
+use crate::machine::{Applied, Command, DeclareRefusal, Outcome, RangeStatus};
 use leasehold_proto::lease::{LeaseState, UpdateKind};
 use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::session::{HostProof, StoreEvent, UpdateRefusal};
@@ -20,8 +20,8 @@ fn promise_secs() -> u64 {
     mclt + Timing::default().guard(Duration::from_secs(mclt)).as_secs()
 }
 
-fn standing(lab: &Lab, range: RangeId) -> RangeStanding {
-    lab.machine.ranges().find(|r| r.range == range).map(|r| r.standing).unwrap()
+fn status(lab: &Lab, range: RangeId) -> RangeStatus {
+    lab.machine.ranges().find(|r| r.range == range).map(|r| r.status).unwrap()
 }
 
 fn declare(lab: &mut Lab, name: &str) -> Applied {
@@ -39,11 +39,11 @@ fn r6_a_restart_that_holds_the_same_lock_proves_its_predecessor_gone() {
     let old = lab.open_on("a", Some(HOST));
     let range = lab.grant(old, 1)[0];
     lab.open_on("a", Some(HOST_AGAIN));
-    assert_eq!(standing(&lab, range), RangeStanding::Closed, "its last promises are in force");
+    assert_eq!(status(&lab, range), RangeStatus::Closed, "its last promises are in force");
     lab.pass(promise_secs() - 1);
-    assert_eq!(standing(&lab, range), RangeStanding::Closed);
+    assert_eq!(status(&lab, range), RangeStatus::Closed);
     lab.pass(2);
-    assert_eq!(standing(&lab, range), RangeStanding::Free, "long before its autonomy would have ended");
+    assert_eq!(status(&lab, range), RangeStatus::Free, "long before its autonomy would have ended");
     assert!(promise_secs() < AUTONOMY_SECS);
 }
 
@@ -58,7 +58,7 @@ fn r6_another_lock_or_none_proves_nothing() {
         let range = lab.grant(old, 1)[0];
         lab.open_on("a", host);
         lab.pass(promise_secs() + 2);
-        assert_eq!(standing(&lab, range), RangeStanding::Closed, "{host:?}");
+        assert_eq!(status(&lab, range), RangeStatus::Closed, "{host:?}");
     }
     // Sessions without a proof show nothing about each other. Nor does the proof of another frontend.
     let mut lab = Lab::new();
@@ -67,7 +67,7 @@ fn r6_another_lock_or_none_proves_nothing() {
     lab.open("a");
     lab.open_on("b", Some(HOST));
     lab.pass(promise_secs() + 2);
-    assert_eq!(standing(&lab, range), RangeStanding::Closed);
+    assert_eq!(status(&lab, range), RangeStatus::Closed);
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn fo_704_declaring_a_frontend_down_ends_its_autonomy_now() {
     let range = lab.grant(a, 4)[0];
     assert_eq!(lab.grant(b, 1), []);
     assert_eq!(declare(&mut lab, "a").outcomes, [Outcome::Declared(vec![a])]);
-    assert_eq!(standing(&lab, range), RangeStanding::Closed);
+    assert_eq!(status(&lab, range), RangeStatus::Closed);
     // The session is not extended. What it promised before is taken while that can be in force.
     let batch = lab.batch(a);
     assert!(!lab.send(batch).0.extended);
@@ -235,13 +235,13 @@ fn fo_704_a_declaration_is_taken_back_before_anything_followed_from_it() {
     let applied = lab.apply(vec![Command::WithdrawDown { frontend: frontend("a") }]);
     assert_eq!(applied.outcomes, [Outcome::Declared(vec![a])]);
     assert!(applied.events.iter().any(|e| matches!(&e.event, StoreEvent::Range(r) if !r.closed)));
-    assert_eq!(standing(&lab, range), RangeStanding::Granted);
+    assert_eq!(status(&lab, range), RangeStatus::Granted);
     lab.promise(a, address(0x10), 1).unwrap();
     let batch = lab.batch(a);
     assert!(lab.send(batch).0.extended, "within its own deadline it goes on");
     // Its autonomy ends as if there had been no declaration.
     lab.pass(promise_secs() + 2);
-    assert_eq!(standing(&lab, range), RangeStanding::Granted);
+    assert_eq!(status(&lab, range), RangeStatus::Granted);
 }
 
 #[test]
@@ -272,11 +272,11 @@ fn fo_704_unlimited_autonomy_waits_for_an_operator() {
     for _ in 0..20 {
         lab.pass(86_400);
     }
-    assert_eq!(standing(&lab, range), RangeStanding::Closed);
+    assert_eq!(status(&lab, range), RangeStatus::Closed);
     declare(&mut lab, "a");
     // The guard covers the whole span since the session was heard last.
     lab.pass(promise_secs() + 20 * 86_400 / 1000 + 2);
-    assert_eq!(standing(&lab, range), RangeStanding::Free);
+    assert_eq!(status(&lab, range), RangeStatus::Free);
 }
 
 #[test]
@@ -315,13 +315,13 @@ fn r4_a_value_that_was_once_too_large_counts_only_for_who_has_not_read_its_succe
     let mut restarted = lab.restarted();
     for lab in [&mut lab, &mut restarted] {
         lab.pass(AUTONOMY_SECS + promise_secs() + 2);
-        assert_eq!(standing(lab, of_a), RangeStanding::Free, "it goes by the present values");
-        assert_eq!(standing(lab, of_b), RangeStanding::Granted, "it may go by the mistaken ones");
+        assert_eq!(status(lab, of_a), RangeStatus::Free, "it goes by the present values");
+        assert_eq!(status(lab, of_b), RangeStatus::Granted, "it may go by the mistaken ones");
         // It comes back, reads on, and is lost.
         lab.acknowledge(b);
-        assert_eq!(standing(lab, of_b), RangeStanding::Granted);
+        assert_eq!(status(lab, of_b), RangeStatus::Granted);
         lab.pass(AUTONOMY_SECS + promise_secs() + 2);
-        assert_eq!(standing(lab, of_b), RangeStanding::Free);
+        assert_eq!(status(lab, of_b), RangeStatus::Free);
     }
     assert!(lab.machine.rows().eq(restarted.machine.rows()));
     // Once all have read so, a further change does not bring the mistake back.
@@ -332,5 +332,5 @@ fn r4_a_value_that_was_once_too_large_counts_only_for_who_has_not_read_its_succe
     other.pools[0].mclt_secs = MCLT_SECS / 2;
     lab.configure(&other);
     lab.pass(AUTONOMY_SECS + promise_secs() + 2);
-    assert_eq!(standing(&lab, of_c), RangeStanding::Free);
+    assert_eq!(status(&lab, of_c), RangeStatus::Free);
 }

@@ -1,7 +1,7 @@
 //! Order, extension, death for certain, superseding, grants.
 
 use super::lab::{AUTONOMY_SECS, Lab, MCLT_SECS, address};
-use crate::machine::{Command, Outcome, RangeStanding};
+use crate::machine::{Command, Outcome, RangeStatus};
 use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::session::{RangeRequest, StoreEvent, UpdateRefusal};
 use leasehold_proto::words::{LogIndex, UpdateSeq};
@@ -52,7 +52,7 @@ fn r6_a_new_session_supersedes_the_old_and_gets_other_ranges() {
     let of_new = lab.grant(new, 1);
     assert_ne!(of_old, of_new);
     // The old session's ranges are closed. It is granted nothing and not extended, but its late updates are taken.
-    assert!(lab.machine.ranges().any(|r| r.range == of_old[0] && r.standing == RangeStanding::Closed));
+    assert!(lab.machine.ranges().any(|r| r.range == of_old[0] && r.status == RangeStatus::Closed));
     assert_eq!(lab.grant(old, 1), []);
     let mut batch = lab.batch(old);
     batch.updates.push(lab.update(leasehold_proto::lease::UpdateKind::Promise, address(0x10), 1));
@@ -71,11 +71,11 @@ fn r4_closed_ranges_open_again_when_the_owner_is_dead_for_certain_and_not_before
     lab.open("a");
     let wait = AUTONOMY_SECS + u64::from(MCLT_SECS);
     let guard = Timing::default().guard(Duration::from_secs(wait)).as_secs();
-    let standing = |lab: &Lab| lab.machine.ranges().find(|r| r.range == of_old).map(|r| r.standing).unwrap();
+    let status = |lab: &Lab| lab.machine.ranges().find(|r| r.range == of_old).map(|r| r.status).unwrap();
     lab.pass(wait + guard - 1);
-    assert_eq!(standing(&lab), RangeStanding::Closed);
+    assert_eq!(status(&lab), RangeStatus::Closed);
     lab.pass(2);
-    assert_eq!(standing(&lab), RangeStanding::Free);
+    assert_eq!(status(&lab), RangeStatus::Free);
     assert!(lab.now().saturating_since(extended_at) >= Duration::from_secs(wait + guard));
     // Nothing is left to wait for, so the store has forgotten the session.
     let batch = lab.batch(old);

@@ -1,7 +1,7 @@
 //! What administrators are shown: turns data of the machine, the hub and Raft into the messages of `admin.proto`.
 
 use super::super::replica::Replica;
-use crate::machine::{RangeStanding, RangeView, SessionView};
+use crate::machine::{RangeStatus, RangeView, SessionView};
 use crate::raft::{MemberMetrics, NodeMetrics, NodeRole};
 use leasehold_proto::lease::Lease;
 use leasehold_proto::v1;
@@ -58,8 +58,8 @@ pub(super) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
     for range in replica.machine.ranges() {
         if let Some((epoch, _)) = range.owner {
             let (granted, closed) = owned.entry(epoch).or_default();
-            *granted += u64::from(range.standing == RangeStanding::Granted);
-            *closed += u64::from(range.standing == RangeStanding::Closed);
+            *granted += u64::from(range.status == RangeStatus::Granted);
+            *closed += u64::from(range.status == RangeStatus::Closed);
         }
     }
     let mut sessions: Vec<SessionView> = replica.machine.sessions().collect();
@@ -128,10 +128,10 @@ pub(super) fn range(replica: &Replica, range: &RangeView, wanted: &str) -> Optio
         Some((epoch, frontend)) => (epoch.0, frontend.to_string()),
         None => (0, String::new()),
     };
-    let state = match range.standing {
-        RangeStanding::Granted => "granted",
-        RangeStanding::Closed => "closed",
-        RangeStanding::Free => "free",
+    let state = match range.status {
+        RangeStatus::Granted => "granted",
+        RangeStatus::Closed => "closed",
+        RangeStatus::Free => "free",
     };
     Some(v1::RangeInfo {
         pool: pool.name.clone(),

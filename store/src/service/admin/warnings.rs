@@ -6,7 +6,7 @@
 use super::super::replica::Replica;
 use super::view::{is_reachable, relationships};
 use super::words;
-use crate::hub::PartnerStanding;
+use crate::hub::PartnerStatus;
 use crate::machine::{PoolView, SessionView};
 use crate::raft::NodeMetrics;
 use leasehold_proto::lease::LeaseState;
@@ -25,9 +25,9 @@ pub(super) fn all(replica: &Replica, metrics: &NodeMetrics, older: &[String]) ->
     if replica.hub.is_leading() {
         let is_draining = |name: &str| replica.machine.draining().any(|frontend| frontend.as_str() == name);
         let unserved = relationships(replica).into_iter().filter(|r| !r.primary_live && !r.secondary_live);
-        let standings = replica.partner_standings();
+        let statuses = replica.partner_statuses();
         let may_serve = |name: &str| {
-            FrontendId::new(name).is_ok_and(|f| standings.get(&f) == Some(&PartnerStanding::Unheard))
+            FrontendId::new(name).is_ok_and(|f| statuses.get(&f) == Some(&PartnerStatus::Unheard))
         };
         warnings.extend(unserved.map(|r| {
             if may_serve(&r.primary) || may_serve(&r.secondary) {
@@ -70,7 +70,7 @@ fn silent_nodes(metrics: &NodeMetrics) -> Option<String> {
 /// no answer.
 fn unserved_links(replica: &Replica) -> Vec<String> {
     let Some(network) = replica.machine.network() else { return Vec::new() };
-    let standings = replica.partner_standings();
+    let statuses = replica.partner_statuses();
     let down: BTreeMap<(FrontendId, LinkId), String> =
         replica.hub.links().map(|down| ((down.frontend, down.link), down.reason.to_string())).collect();
     let mut warnings = Vec::new();
@@ -83,8 +83,7 @@ fn unserved_links(replica: &Replica) -> Vec<String> {
                 continue;
             }
             let serves = |f: &&FrontendId| {
-                standings.get(*f) == Some(&PartnerStanding::Serving)
-                    && !down.contains_key(&((*f).clone(), link))
+                statuses.get(*f) == Some(&PartnerStatus::Serving) && !down.contains_key(&((*f).clone(), link))
             };
             let who = match partners().find(serves) {
                 Some(alone) => format!("only {alone} serves"),
@@ -189,8 +188,8 @@ pub(super) fn unknown_links(replica: &Replica, links: &BTreeSet<&str>) -> Vec<St
 
 /// Warns about relationships in which no other frontend serves while this one is drained.
 pub(super) fn of_draining(replica: &Replica, frontend: &FrontendId) -> Vec<String> {
-    let standings = replica.partner_standings();
-    let serves = |other: &FrontendId| standings.get(other) == Some(&PartnerStanding::Serving);
+    let statuses = replica.partner_statuses();
+    let serves = |other: &FrontendId| statuses.get(other) == Some(&PartnerStatus::Serving);
     let relationships = replica.machine.network().into_iter().flat_map(|n| n.relationships.iter());
     let left =
         relationships.filter(|r| r.has_partner(frontend) && !r.partner_of(frontend).is_some_and(serves));

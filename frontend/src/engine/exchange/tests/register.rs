@@ -210,7 +210,7 @@ fn sv_381_an_address_in_its_own_clients_prefix_is_accepted() {
 
 #[test]
 fn sv_381_what_became_of_registrations_is_noted_for_the_log_without_names_of_clients() {
-    use crate::engine::leases::RegistrationFate::{Leased, OffLink, Registered, TakenOver};
+    use crate::engine::leases::RegistrationOutcome::{Leased, OffLink, Registered, TakenOver};
     fn by(duid: &[u8], address: &str, xid: [u8; 3]) -> Msg {
         Msg::bare(msg::ADDR_REG_INFORM).client(duid).opt(opt::IA_ADDR, &told(address, 60)).xid(xid)
     }

@@ -190,13 +190,13 @@ impl KeptSlots {
 /// There are three orders: from a hashed place (SV-214), the lowest range first, or always the same ranges for all
 /// prefixes behind one relay, so that the relay's routes aggregate. For the last one, each range gets a weight from a
 /// keyed hash of relay and range (rendezvous hashing), so a change in the ranges moves few relays.
-pub(super) struct Rooms {
+pub(super) struct RangesWithRoom {
     places: FreeMap,
     /// The same, ordered by slice. Kept only if the pool gives leases in order.
     in_order: Option<BTreeSet<(u64, usize)>>,
 }
 
-impl Rooms {
+impl RangesWithRoom {
     pub(super) fn new(in_order: bool) -> Self {
         Self { places: FreeMap::new(0, false), in_order: in_order.then(BTreeSet::new) }
     }

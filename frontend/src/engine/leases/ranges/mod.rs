@@ -9,12 +9,12 @@ mod named;
 mod own;
 mod pool;
 mod reserve;
-mod reserved;
 mod returns;
+mod special_addresses;
 
 pub(super) use own::{SlotCheck, SlotKind, Vacancy};
 pub(super) use pool::SearchStart;
-pub(super) use reserved::Reserved;
+pub(super) use special_addresses::SpecialAddresses;
 
 use super::Owner;
 use leasehold_proto::pool::Pool;
@@ -87,7 +87,7 @@ impl Ranges {
     /// Takes a new configuration. `pools`: this frontend's pools, each with its reserved addresses.
     pub(super) fn configure<'a>(
         &mut self,
-        pools: impl Iterator<Item = (&'a Pool, Reserved)>,
+        pools: impl Iterator<Item = (&'a Pool, SpecialAddresses)>,
         me: Epoch,
         loaded: bool,
     ) {
@@ -357,7 +357,7 @@ impl Ranges {
     }
 
     /// The session is over: forgets all ranges.
-    pub(super) fn forget<'a>(&mut self, pools: impl Iterator<Item = (&'a Pool, Reserved)>) {
+    pub(super) fn forget<'a>(&mut self, pools: impl Iterator<Item = (&'a Pool, SpecialAddresses)>) {
         *self = Self::default();
         self.configure(pools, Epoch::NONE, false);
     }

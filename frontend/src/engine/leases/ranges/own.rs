@@ -7,7 +7,7 @@
 
 use super::demand::WAITS_FOR_CLIENT;
 use super::free::{FreeMap, KeptSlots};
-use super::reserved::Reserved;
+use super::special_addresses::SpecialAddresses;
 use leasehold_proto::pool::Geometry;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::words::Prefix;
@@ -102,7 +102,7 @@ impl OwnedRange {
     /// `fresh`: the range never had an owner before, so there are no leases in it.
     pub(super) fn new(
         geometry: &Geometry,
-        reserved: &Reserved,
+        reserved: &SpecialAddresses,
         slice: u64,
         fresh: bool,
         loaded: bool,
@@ -275,7 +275,7 @@ impl OwnedRange {
     pub(super) fn set(
         &mut self,
         geometry: &Geometry,
-        reserved: &Reserved,
+        reserved: &SpecialAddresses,
         affinity: Duration,
         slot: u64,
         (before, now): (Vacancy, Vacancy),
@@ -304,7 +304,7 @@ impl OwnedRange {
     }
 
     /// R1: whether a new client may be given this slot. The caller checks the records.
-    pub(super) fn may_create(&self, geometry: &Geometry, reserved: &Reserved, slot: u64) -> bool {
+    pub(super) fn may_create(&self, geometry: &Geometry, reserved: &SpecialAddresses, slot: u64) -> bool {
         let Some(offset) = slot.checked_sub(self.first).filter(|_| slot <= self.last) else { return false };
         self.is_ready()
             && match &self.slots {
@@ -319,7 +319,7 @@ impl OwnedRange {
     pub(super) fn pick(
         &self,
         geometry: &Geometry,
-        reserved: &Reserved,
+        reserved: &SpecialAddresses,
         kind: SlotKind,
         start: u64,
         check: &SlotCheck<'_>,

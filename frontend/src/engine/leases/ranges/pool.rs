@@ -6,10 +6,10 @@
 //! search looks at a bounded number of ranges and slots.
 
 use super::demand::{Demand, Stock};
-use super::free::Rooms;
+use super::free::RangesWithRoom;
 use super::own::{DENSE_BITS_MAX, OwnedRange, SlotCheck, SlotKind, Vacancy};
-use super::reserved::Reserved;
 use super::returns::Wish;
+use super::special_addresses::SpecialAddresses;
 use leasehold_proto::pool::{Geometry, Pool};
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::words::Prefix;
@@ -34,16 +34,16 @@ pub(in crate::engine::leases) struct SearchStart {
 /// The session's own ranges of one pool.
 pub(in crate::engine::leases) struct PoolRanges {
     pub(super) geometry: Geometry,
-    reserved: Reserved,
+    reserved: SpecialAddresses,
     in_order: bool,
     affinity: Duration,
     by_slice: BTreeMap<u64, usize>,
     owned: Vec<Option<OwnedRange>>,
     vacant: Vec<usize>,
     /// The indexes in `owned` of ranges with free slots that may go to anybody.
-    common: Rooms,
+    common: RangesWithRoom,
     /// The indexes of ranges with slots that are kept for their last clients.
-    kept: Rooms,
+    kept: RangesWithRoom,
     /// When the kept slots of each range have to be checked next.
     due: BTreeSet<(ClusterTime, usize)>,
     slots: u64,
@@ -55,7 +55,7 @@ pub(in crate::engine::leases) struct PoolRanges {
 }
 
 impl PoolRanges {
-    pub(super) fn new(pool: &Pool, reserved: Reserved) -> Self {
+    pub(super) fn new(pool: &Pool, reserved: SpecialAddresses) -> Self {
         Self {
             geometry: pool.geometry,
             reserved,
@@ -64,8 +64,8 @@ impl PoolRanges {
             by_slice: BTreeMap::new(),
             owned: Vec::new(),
             vacant: Vec::new(),
-            common: Rooms::new(pool.in_order),
-            kept: Rooms::new(pool.in_order),
+            common: RangesWithRoom::new(pool.in_order),
+            kept: RangesWithRoom::new(pool.in_order),
             due: BTreeSet::new(),
             slots: 0,
             free: 0,
@@ -76,7 +76,7 @@ impl PoolRanges {
     }
 
     /// An empty set of ranges for the same pool with new settings. The demand is kept.
-    pub(super) fn reshaped(self, pool: &Pool, reserved: Reserved) -> Self {
+    pub(super) fn reshaped(self, pool: &Pool, reserved: SpecialAddresses) -> Self {
         let mut demand = self.demand;
         demand.reshape(pool);
         Self { demand, ..Self::new(pool, reserved) }
@@ -117,7 +117,7 @@ impl PoolRanges {
     }
 
     /// Whether the maps of these ranges are still right for the pool's present configuration.
-    pub(super) fn fits(&self, pool: &Pool, reserved: &Reserved) -> bool {
+    pub(super) fn fits(&self, pool: &Pool, reserved: &SpecialAddresses) -> bool {
         (self.geometry, self.in_order, self.affinity) == (pool.geometry, pool.in_order, pool.affinity)
             && self.reserved == *reserved
     }
@@ -126,7 +126,7 @@ impl PoolRanges {
     pub(super) fn change<R>(
         &mut self,
         place: usize,
-        f: impl FnOnce(&mut OwnedRange, &Geometry, &Reserved) -> R,
+        f: impl FnOnce(&mut OwnedRange, &Geometry, &SpecialAddresses) -> R,
     ) -> Option<R> {
         let range = self.owned.get_mut(place)?.as_mut()?;
         let (before, due_before) = (range.free(), range.next_due());
@@ -263,7 +263,7 @@ impl PoolRanges {
     fn pick_in(
         &self,
         now: LocalTime,
-        rooms: &Rooms,
+        rooms: &RangesWithRoom,
         kind: SlotKind,
         start_at: SearchStart,
         check: &SlotCheck<'_>,

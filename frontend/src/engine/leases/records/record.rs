@@ -4,7 +4,7 @@
 //! way of [`Records`](super::Records) alone.
 
 use super::counts::LeaseUse;
-use crate::engine::leases::Known;
+use crate::engine::leases::KnownLease;
 use leasehold_proto::lease::{LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::lifetimes::Promise;
 use leasehold_proto::time::{ClusterTime, Lifetime};
@@ -97,10 +97,10 @@ impl Record {
         self.contact
     }
 
-    pub(in crate::engine::leases) fn known(&self) -> Known {
+    pub(in crate::engine::leases) fn known(&self) -> KnownLease {
         // For its client, an address that it refused counts as if it were in quarantine.
         let is_refused = self.usage == LeaseUse::Refused && self.state.awaits_freeing();
-        Known {
+        KnownLease {
             prefix: self.prefix(),
             pool: self.pool,
             state: if is_refused { LeaseState::Abandoned } else { self.state },

@@ -8,7 +8,7 @@
 
 use super::registry::Registered;
 use crate::engine::leases::ranges::Vacancy;
-use crate::engine::leases::{Leases, NoRegistration, RegistrationFate};
+use crate::engine::leases::{Leases, NoRegistration, RegistrationOutcome};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::network::Link;
 use leasehold_proto::registration::{Registration, RegistrationUpdate};
@@ -46,7 +46,7 @@ impl Leases {
         if self.leases_covering(address).any(is_anothers)
             || self.records.reservations.get(Prefix::address(address)).is_some()
         {
-            self.note_registration(RegistrationFate::Leased, address, link.id);
+            self.note_registration(RegistrationOutcome::Leased, address, link.id);
             return Err(NoRegistration::Leased);
         }
         let duid = Duid::new(duid).map_err(|_| NoRegistration::NotNow)?;
@@ -64,8 +64,8 @@ impl Leases {
         }
         let is_anothers = known.is_some_and(|entry| entry.duid != duid && entry.valid_until > now);
         match (is_anothers, is_theirs) {
-            (true, _) => self.note_registration(RegistrationFate::TakenOver, address, link.id),
-            (false, false) => self.note_registration(RegistrationFate::Registered, address, link.id),
+            (true, _) => self.note_registration(RegistrationOutcome::TakenOver, address, link.id),
+            (false, false) => self.note_registration(RegistrationOutcome::Registered, address, link.id),
             // The client has repeated its registration, which is not worth a note.
             (false, true) => {}
         }

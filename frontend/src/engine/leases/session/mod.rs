@@ -225,7 +225,7 @@ impl Leases {
         }
         self.dirty.forget();
         self.fixed.forget();
-        self.ranges.forget(self.network.pools_with_reserved());
+        self.ranges.forget(self.network.pools_with_special_addresses());
         self.load.forget();
         self.look_for_relays_anew();
         self.lookups.clear();

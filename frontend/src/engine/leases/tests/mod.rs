@@ -13,8 +13,8 @@ mod merge;
 mod namesakes;
 mod order;
 mod ranges;
-mod reserved;
 mod returns;
+mod special_addresses;
 mod stop;
 
 use super::{Given, IaRef, Leases, News, NoLease, Wanted};
@@ -364,7 +364,7 @@ impl Bench {
         self.leases.holder_of(prefix).map(|(_, state)| state)
     }
 
-    pub(super) fn known(&self, client: u8, prefix: Prefix) -> super::Known {
+    pub(super) fn known(&self, client: u8, prefix: Prefix) -> super::KnownLease {
         let kind = if prefix.is_address() { IaKind::Na } else { IaKind::Pd };
         let key = binding(client, kind);
         let mut out = smallvec::SmallVec::new();

@@ -1,17 +1,20 @@
 //! The table of leases: records, the index by binding, counts, and the queues of ended leases.
 //!
-//! [`LeaseTable::put`] and [`LeaseTable::drop_free`] are the only ways to change or remove a record. So its row is
-//! written, and counts, index and queues follow, whatever the reason of the change. Does not know that reason.
+//! Only the table changes or removes a record. So its row is written, and counts, index and queues follow, whatever
+//! the reason of the change. Does not know that reason.
 
-use super::queues::FreeingQueues;
+mod queues;
+
 use crate::machine::network::{PoolState, PoolTable};
 use crate::machine::ranges::RangeTable;
 use crate::machine::records::Records;
+use crate::machine::rows::FromDisk;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::words::{
     BindingKey, Duid, Epoch, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RelationshipId,
 };
+use queues::FreeingQueues;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::sync::Arc;
@@ -24,7 +27,7 @@ pub(in crate::machine) struct LeaseTable {
     acked_until_max: ClusterTime,
     by_binding: BTreeSet<(BindingKey, Prefix)>,
     counts: LeaseCounts,
-    /// Every lease that ended and is not free yet.
+    /// Every lease that ended and is not free yet. Others can sort them, but cannot add or remove one.
     pub(super) queues: FreeingQueues,
 }
 
@@ -181,7 +184,8 @@ impl LeaseTable {
     }
 
     /// Adds a record as its row has it. [`LeaseTable::count_anew`] and [`LeaseTable::queue_anew`] have to follow.
-    pub(in crate::machine) fn read(&mut self, lease: Lease) {
+    pub(in crate::machine) fn read(&mut self, lease: FromDisk<Lease>) {
+        let lease = lease.into_record();
         self.by_binding.insert((lease.binding.clone(), lease.prefix));
         self.records.read(lease.prefix, Arc::new(lease));
     }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 type Ended = (LogIndex, Prefix);
 
 #[derive(Debug, Default)]
-pub(super) struct FreeingQueues {
+pub(in crate::machine::leases) struct FreeingQueues {
     /// Leases that become free as sessions acknowledge their end. As far as they were looked through, no gone session
     /// holds them back.
     awaiting: BTreeMap<RelationshipId, BTreeSet<Ended>>,
@@ -37,31 +37,39 @@ impl FreeingQueues {
     }
 
     /// Has a lease wait until the gone sessions that hold it back are dead for certain.
-    pub(super) fn hold_back(&mut self, relationship: RelationshipId, ended: Ended) {
+    pub(in crate::machine::leases) fn hold_back(&mut self, relationship: RelationshipId, ended: Ended) {
         self.leave(relationship, ended);
         self.held_back.entry(relationship).or_default().insert(ended);
     }
 
     /// Has a lease that was held back wait for acknowledgements, and be looked at again once they are there.
-    pub(super) fn await_again(&mut self, relationship: RelationshipId, ended: Ended) {
+    pub(in crate::machine::leases) fn await_again(&mut self, relationship: RelationshipId, ended: Ended) {
         self.leave(relationship, ended);
         self.enter(relationship, ended);
     }
 
     /// The relationships that have leases waiting for acknowledgements.
-    pub(super) fn relationships(&self) -> Vec<RelationshipId> {
+    pub(in crate::machine::leases) fn relationships(&self) -> Vec<RelationshipId> {
         self.awaiting.keys().copied().collect()
     }
 
     /// The first lease to become free, if its end is acknowledged up to this log index.
-    pub(super) fn next(&self, relationship: RelationshipId, acknowledged: LogIndex) -> Option<Prefix> {
+    pub(in crate::machine::leases) fn next(
+        &self,
+        relationship: RelationshipId,
+        acknowledged: LogIndex,
+    ) -> Option<Prefix> {
         let &(index, prefix) = self.awaiting.get(&relationship)?.first()?;
         (index <= acknowledged).then_some(prefix)
     }
 
     /// The leases whose end is acknowledged up to this log index, and that were not searched yet. They count as
     /// searched from now on.
-    pub(super) fn search(&mut self, relationship: RelationshipId, acknowledged: LogIndex) -> Vec<Prefix> {
+    pub(in crate::machine::leases) fn search(
+        &mut self,
+        relationship: RelationshipId,
+        acknowledged: LogIndex,
+    ) -> Vec<Prefix> {
         let looked = self.looked.get(&relationship).copied().unwrap_or_default();
         let Some(queue) = self.awaiting.get(&relationship).filter(|_| acknowledged > looked) else {
             return Vec::new();
@@ -76,7 +84,7 @@ impl FreeingQueues {
     }
 
     /// Has the leases of a relationship searched again.
-    pub(super) fn search_again(&mut self, relationship: RelationshipId) {
+    pub(in crate::machine::leases) fn search_again(&mut self, relationship: RelationshipId) {
         self.looked.remove(&relationship);
         if let Some(held) = self.held_back.remove(&relationship) {
             self.awaiting.entry(relationship).or_default().extend(held);
@@ -84,14 +92,14 @@ impl FreeingQueues {
     }
 
     /// Has all leases searched again.
-    pub(super) fn search_all_again(&mut self) {
+    pub(in crate::machine::leases) fn search_all_again(&mut self) {
         self.looked.clear();
         for (relationship, held) in std::mem::take(&mut self.held_back) {
             self.awaiting.entry(relationship).or_default().extend(held);
         }
     }
 
-    pub(super) fn drop_if_empty(&mut self, relationship: RelationshipId) {
+    pub(in crate::machine::leases) fn drop_if_empty(&mut self, relationship: RelationshipId) {
         if self.awaiting.get(&relationship).is_some_and(BTreeSet::is_empty) {
             self.awaiting.remove(&relationship);
         }

@@ -1,7 +1,7 @@
 //! Addresses that are never given to a new client: SV-213.
 
 use super::*;
-use crate::engine::leases::ranges::Reserved;
+use crate::engine::leases::ranges::SpecialAddresses;
 
 const ANYCAST: &str = "2001:db8::100";
 
@@ -16,7 +16,7 @@ fn is_reserved(address: &str, prefixes: &[&str]) -> bool {
         wire.pools[0].last = bits("2001:db8::ffff:ffff:ffff:ffff").to_be_bytes().to_vec();
         wire.pools[0].range_bits = Some(32);
     });
-    let reserved = Reserved::of(network.pool(POOL).unwrap(), &on_link(prefixes));
+    let reserved = SpecialAddresses::of(network.pool(POOL).unwrap(), &on_link(prefixes));
     reserved.has(Prefix::address(bits(address)))
 }
 
@@ -38,7 +38,7 @@ fn sv_213_reserved_interface_ids() {
     {
         assert!(!is_reserved(fine, &["2001:db8::/64"]), "{fine}");
     }
-    let prefixes = Reserved::of(network().pool(PREFIXES).unwrap(), &on_link(&["2001:db8:1::/56"]));
+    let prefixes = SpecialAddresses::of(network().pool(PREFIXES).unwrap(), &on_link(&["2001:db8:1::/56"]));
     assert!(!prefixes.has("2001:db8:1::/56".parse().unwrap()));
 }
 

@@ -15,7 +15,7 @@ const SMALL_BITS: u8 = 127;
 
 /// The reserved addresses of one pool. Delegated prefixes have none, since they have no interface ids.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::engine::leases) struct Reserved {
+pub(in crate::engine::leases) struct SpecialAddresses {
     kind: IaKind,
     /// Anycast addresses inside the pool, sorted. Those of prefixes of up to 64 bits are recognized by their interface
     /// id instead.
@@ -24,7 +24,7 @@ pub(in crate::engine::leases) struct Reserved {
     small: Vec<Prefix>,
 }
 
-impl Reserved {
+impl SpecialAddresses {
     /// The reserved addresses of a pool. `on_link`: the prefixes of its link.
     pub(in crate::engine::leases) fn of(pool: &Pool, on_link: &[Prefix]) -> Self {
         let mut reserved = Self { kind: pool.kind, anycast: Vec::new(), small: Vec::new() };
