@@ -233,6 +233,7 @@ pub(super) fn frontends(sessions: &[v1::FrontendInfo]) -> String {
         let was_seen = info.epoch != 0;
         let session = match info {
             _ if !was_seen => "never seen",
+            v1::FrontendInfo { removed: true, .. } => "removed",
             v1::FrontendInfo { closed: true, .. } => "closed",
             v1::FrontendInfo { declared_down: true, .. } => "declared down",
             v1::FrontendInfo { proven_gone: true, .. } => "proven gone",
@@ -349,10 +350,15 @@ pub(super) fn pools(views: &[PoolView]) -> String {
             view.leases.iter().map(|(state, count)| format!("{count} {state}")).collect();
         let free_at: Vec<String> =
             view.shares.iter().map(|share| format!("{} {}", share.frontend, share.free)).collect();
-        let notes: Vec<&str> = [(view.retired, "retired"), (view.shrinking, "shrinking")]
-            .into_iter()
-            .filter_map(|(is, word)| is.then_some(word))
-            .collect();
+        let notes: Vec<&str> = [
+            (view.retired, "retired"),
+            (view.shrinking, "shrinking"),
+            (view.renew_only, "no new clients (renew_only)"),
+            (view.waits_after_restore, "waits after a restore"),
+        ]
+        .into_iter()
+        .filter_map(|(is, word)| is.then_some(word))
+        .collect();
         rows.add_row([
             view.pool.clone(),
             or_dash(view.relationship.as_ref()),

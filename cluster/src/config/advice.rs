@@ -73,7 +73,7 @@ pub(super) fn advise(source: &Source, config: &AnyConfig) {
 fn count(table: &Table<'_>, store: &StoreFile) {
     let nodes = store.process.nodes.len();
     if nodes == 1 {
-        let message = "lists one node: while it is down no frontend can begin or be lent addresses, and its disk has the only copy of the leases; use three, but for a trial";
+        let message = "lists one node: while it is down no frontend can begin or be granted addresses, and its disk has the only copy of the leases; use three, but for a trial";
         return table.warning(table.place("node"), "node", message);
     }
     if nodes.is_multiple_of(2) {

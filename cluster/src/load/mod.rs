@@ -199,6 +199,10 @@ pub fn run(command: LoadCommand) -> Result<(), Failure> {
     }
     if report.passed {
         Ok(())
+    } else if report.exchanges == 0 && !report.refusals.is_empty() {
+        let message = "the servers answered, and gave no lease: is the pool full, or closed to these clients? \
+                       `leasehold admin pools` shows that";
+        Err(Failure::new(ExitKind::Judged, message))
     } else if report.exchanges == 0 {
         let message =
             "no client got an answer: does a frontend serve the link where they are, and hear their relay?";

@@ -257,7 +257,8 @@ impl fmt::Display for Report {
         counts(f, "answers by server", &self.answers_by_server)?;
         counts(f, "sent again", &self.retransmissions)?;
         counts(f, "discarded", &self.discards)?;
-        counts(f, "refused by status", &self.refusals)?;
+        let refusals = self.refusals.iter().map(|(code, count)| (status_name(*code), *count));
+        counts(f, "refused by status", &refusals.collect())?;
         if self.late_answers + self.leases_lost + self.leases_expired > 0 {
             writeln!(
                 f,
@@ -280,6 +281,11 @@ impl fmt::Display for Report {
         let wrong: u64 = self.wrong_answers.values().sum();
         write!(f, "{verdict}: {wrong} wrong answers, {} double promises", self.double_promises)
     }
+}
+
+/// The name that RFC 9915 §21.13 gives a status code.
+fn status_name(code: u16) -> String {
+    format!("{:?}", dhcproto::v6::Status::from(code))
 }
 
 fn counts<K: fmt::Display>(f: &mut fmt::Formatter<'_>, what: &str, counts: &BTreeMap<K, u64>) -> fmt::Result {

@@ -303,6 +303,7 @@ impl EngineHandler {
         }
         self.reporter.tell_changes(engine, &budget);
         self.reporter.tell_left_out(engine);
+        self.reporter.tell_dropped_orders(engine);
         self.reporter.tell_unserved(engine, &budget);
         self.survival_log.tell(&budget);
         self.link_log.tell(&mut self.parts.engine, now, &budget.crowded);

@@ -228,7 +228,7 @@ fn take_lock(config: &FrontendConfig) -> Option<HostLock> {
         }
     }
     tracing::warn!(
-        "no lock file, so after a crash the addresses lent to this frontend stay closed longer: {}",
+        "no lock file, so after a crash the addresses granted to this frontend stay closed longer: {}",
         problems.join("; ")
     );
     None

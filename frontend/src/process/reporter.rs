@@ -34,6 +34,8 @@ pub(super) struct Reporter {
     /// How many options were left out of answers, and under which version of the configuration that was last logged.
     left_out: u64,
     left_out_told: Option<u64>,
+    /// How many orders to reconfigure clients were dropped.
+    orders_dropped: u64,
     /// How many new clients got no answer, and when that was last logged.
     unserved: u64,
     unserved_told: Option<LocalTime>,
@@ -144,7 +146,7 @@ impl Reporter {
                 | News::Welcomed { after_crash: false } => {}
                 News::Welcomed { after_crash: true } => tracing::warn!(
                     "an earlier process of this frontend did not stop cleanly: it crashed, or it still runs somewhere. \
-                     The addresses lent to it stay closed until it can promise nothing more; its clients keep theirs"
+                     The addresses granted to it stay closed until it can promise nothing more; its clients keep theirs"
                 ),
             }
         }
@@ -164,6 +166,16 @@ impl Reporter {
         self.left_out = left_out;
     }
 
+    /// Logs that orders to reconfigure clients were dropped.
+    pub(super) fn tell_dropped_orders(&mut self, engine: &Engine) {
+        let dropped = engine.counters().reconfigure_orders_dropped;
+        if std::mem::replace(&mut self.orders_dropped, dropped) < dropped {
+            tracing::warn!(
+                "an order of `admin reconfigure` was dropped, since too many are waiting: give it again later"
+            );
+        }
+    }
+
     /// Logs that new clients come but the store has granted no range from which to serve them.
     pub(super) fn tell_unserved(&mut self, engine: &Engine, budget: &SurvivalBudget) {
         let unserved = engine.counters().discarded(Discard::RangesDry);
@@ -171,7 +183,7 @@ impl Reporter {
         if unserved > self.unserved
             && is_due
             && budget.store == StoreReach::InReach
-            && budget.has_nothing_lent()
+            && budget.has_nothing_granted()
         {
             tracing::warn!("{}", budget.why_no_new_clients());
             self.unserved_told = Some(budget.as_of);

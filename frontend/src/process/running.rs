@@ -109,7 +109,7 @@ impl Running {
             None => {
                 tracing::warn!(
                     "stopped, and the store did not confirm it within {} s. As after a crash, its partner renews the leases \
-                     that the store knows, and addresses that were lent to this frontend stay closed for a while; start \
+                     that the store knows, and addresses that were granted to this frontend stay closed for a while; start \
                      it again while the store is in reach to shorten that",
                     STOP_WITHIN.as_secs()
                 );

@@ -33,7 +33,7 @@ impl SurvivalLog {
                 ),
                 Notice::FreeBelow { pool, percent, free } => tracing::warn!(
                     "without the store: {free} of pool {pool} are left to this frontend for new clients, less than \
-                     {percent} % of what it was lent"
+                     {percent} % of what it was granted"
                 ),
                 Notice::Back { lasted } => {
                     let lasted = words(lasted);

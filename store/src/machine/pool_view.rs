@@ -33,6 +33,10 @@ pub struct PoolView {
     pub retired: bool,
     /// The pool was cut, and there are still leases or ranges past its new end.
     pub shrinking: bool,
+    /// The pool takes no new clients.
+    pub renew_only: bool,
+    /// No range of the pool is granted, because promises of an old cluster may be in force.
+    pub waits_after_restore: bool,
     /// Slots that the pool offers.
     pub slots: u128,
     /// Slots in open ranges that have an owner.
@@ -146,6 +150,8 @@ impl Machine {
             relationship: state.pool.relationship,
             retired,
             shrinking: state.cut.is_some(),
+            renew_only: state.pool.renew_only,
+            waits_after_restore: !retired && self.grants_are_held() && state.ahead_next == 0,
             slots,
             granted,
             closed,

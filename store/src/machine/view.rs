@@ -32,6 +32,8 @@ pub struct SessionView {
     pub proven_gone: Option<ClusterTime>,
     /// When an operator declared its frontend down (R4).
     pub declared_down: Option<ClusterTime>,
+    /// Whether an operator said that its frontend never comes back.
+    pub removed: bool,
     /// Stopped cleanly.
     pub closed: bool,
     /// Whether it is past its deadline, and so is never extended again.
@@ -136,6 +138,7 @@ impl Machine {
             superseded_index: s.superseded_index,
             proven_gone: s.proven_gone,
             declared_down: s.declared_down,
+            removed: s.superseded_by.is_none() && s.knows_until.is_some(),
             closed: s.closed,
             ended: s.ended,
             applied_sequence: s.applied_sequence,

@@ -38,7 +38,7 @@ impl Replica {
         tell(&self.states.note(at, subject, what, reason, is_alarm));
     }
 
-    /// The standing of each frontend that ever had a session.
+    /// The status of each frontend that ever had a session.
     pub(super) fn partner_statuses(&self) -> BTreeMap<FrontendId, PartnerStatus> {
         let now = clock::now();
         let live: BTreeMap<FrontendId, bool> = self.hub.liveness().collect();

@@ -65,7 +65,7 @@ pub(super) struct ApplyOptions {
     /// Only if no operator has applied another one since this version.
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     expected_version: u64,
-    /// Only what concerns this relationship alone: itself, its pools and its own links, there with the new global options.
+    /// Apply only this relationship, its pools, and the links that it alone serves. These links get the new global options.
     #[arg(long, value_name = "RELATIONSHIP")]
     only: Option<String>,
     /// Why, for `history`.

@@ -27,3 +27,10 @@ fn what_is_over_and_what_is_not_counted_say_so() {
         assert_eq!(table::pools(&views).contains("not counted"), is_said);
     }
 }
+
+#[test]
+fn a_pool_that_takes_no_new_clients_says_why() {
+    let pool = v1::PoolInfo { renew_only: true, waits_after_restore: true, ..Default::default() };
+    let views = view::pools(&v1::ListPoolsAnswer { pools: vec![pool], cluster_time_ms: 0 });
+    assert!(table::pools(&views).contains("no new clients (renew_only), waits after a restore"));
+}

@@ -67,13 +67,14 @@ pub(crate) fn differences(old: &Network, new: &Network) -> Vec<String> {
         }
         let by_name: BTreeMap<&String, &Table> = old.iter().map(|(name, item)| (name, *item)).collect();
         let names: BTreeSet<&String> = new.iter().map(|(name, _)| name).collect();
-        for (name, _) in old.iter().filter(|(name, _)| !names.contains(name)) {
-            lines.push(format!("{kind} {name}: taken out"));
+        let extent = |item: &Table| if key == "pool" { extent_of_pool(item) } else { String::new() };
+        for (name, item) in old.iter().filter(|(name, _)| !names.contains(name)) {
+            lines.push(format!("{kind} {name}: taken out{}", extent(item)));
         }
         for (name, item) in &new {
             match by_name.get(name) {
                 Some(old) => tables(&format!("{kind} {name}: "), old, item, &mut lines),
-                None => lines.push(format!("{kind} {name}: new")),
+                None => lines.push(format!("{kind} {name}: new{}", extent(item))),
             }
         }
         let before = old.iter().map(|(name, _)| name).filter(|name| names.contains(name));
@@ -83,6 +84,12 @@ pub(crate) fn differences(old: &Network, new: &Network) -> Vec<String> {
         }
     }
     lines.iter().map(|line| harmless(line)).collect()
+}
+
+/// The addresses of a pool that comes or goes. They show when one pool takes the place of another.
+fn extent_of_pool(pool: &Table) -> String {
+    let extent = pool.get("addresses").or_else(|| pool.get("prefixes"));
+    extent.map_or_else(String::new, |extent| format!(" ({})", text(extent)))
 }
 
 /// Gives each pool that goes the name of one that comes with the same link and addresses.

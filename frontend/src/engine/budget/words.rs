@@ -78,7 +78,7 @@ impl SurvivalBudget {
 
     /// Whether this frontend has pools but no range in any of them.
     #[must_use]
-    pub fn has_nothing_lent(&self) -> bool {
+    pub fn has_nothing_granted(&self) -> bool {
         !self.pools.is_empty() && self.pools.iter().all(|pool| pool.slots_owned == 0)
     }
 
@@ -101,11 +101,11 @@ impl SurvivalBudget {
                 }
                 _ => "the store has not let this frontend lease yet",
             }
-        } else if self.has_nothing_lent() {
-            "the store has lent nothing to this frontend: the pools are full (`leasehold admin pools`), or the cluster was \
+        } else if self.has_nothing_granted() {
+            "the store has granted nothing to this frontend: the pools are full (`leasehold admin pools`), or the cluster was \
              founded anew and waits until all old promises are over (`leasehold admin status`)"
         } else {
-            "nothing is free in the parts of the pools that the store has lent to this frontend"
+            "nothing is free in the parts of the pools that the store has granted to this frontend"
         };
         format!("No new client is served: {why}.")
     }

@@ -57,6 +57,10 @@ impl Machine {
             }
             let (next, unclean_below) = (state.fresh_slices_used, state.unclean_below);
             self.pools.use_fresh_slice(pool);
+            if self.ranges.contains_key(&RangeId { pool, slice: next }) {
+                // This slice was granted ahead after a restore (`ahead`).
+                continue;
+            }
             let is_held = self.is_slice_held(pool, next, budget);
             let used = if is_held { RangeUse::PassedOver } else { RangeUse::Free };
             let unclean = is_held || next < unclean_below;

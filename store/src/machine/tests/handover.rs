@@ -60,9 +60,11 @@ fn fo_907_the_wait_ends_when_the_last_frontend_has_handed_over_and_old_leases_st
     let part = Handover { is_last: false, ..nothing(&lab, old_b) };
     hand_over(&mut lab, "b", part);
     assert_eq!(granted(&mut lab, a), [0; 0]);
+    assert!(lab.machine.pool_views().all(|pool| pool.waits_after_restore));
     let part = nothing(&lab, old_b);
     hand_over(&mut lab, "b", part);
     assert_eq!(granted(&mut lab, a), [0, 1, 2, 3]);
+    assert!(lab.machine.pool_views().all(|pool| !pool.waits_after_restore));
     lab.pass_with(a, wait_secs() - 90);
     assert_eq!([0x11, 0x12].map(|n| lab.state(address(n))), [LeaseState::Active, LeaseState::Reset]);
 }

@@ -22,10 +22,12 @@ fn r4_a_removed_frontend_is_forgotten_though_its_partner_goes_on_renewing() {
     lab.promise(a, address(0x10), 1).unwrap();
     lab.promise(b, address(0x14), 2).unwrap();
     assert_eq!(remove(&mut lab, "b"), Outcome::DeclareRefused(DeclareRefusal::Configured));
+    assert!(!lab.machine.session(b).unwrap().removed);
     let mut alone = network();
     alone.relationships[0].secondary.clear();
     lab.configure(&alone);
     assert_eq!(remove(&mut lab, "b"), Outcome::Declared(vec![b]));
+    assert!(lab.machine.session(b).unwrap().removed);
     for _ in 0..3 * VALID_SECS / 30 {
         lab.pass(30);
         lab.promise(a, address(0x10), 1).unwrap();

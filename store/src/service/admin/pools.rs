@@ -22,6 +22,8 @@ fn info(replica: &Replica, view: &PoolView) -> v1::PoolInfo {
         relationship: relationship.map(|r| r.name.clone()).unwrap_or_default(),
         retired: view.retired,
         shrinking: view.shrinking,
+        renew_only: view.renew_only,
+        waits_after_restore: view.waits_after_restore,
         slots: octets(view.slots),
         granted: octets(view.granted),
         closed: octets(view.closed),

@@ -87,6 +87,7 @@ pub(super) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
                 declared_down: s.declared_down.is_some(),
                 proven_gone: s.proven_gone.is_some(),
                 ended: s.ended,
+                removed: s.removed,
                 links_down: if s.current { links_down(replica, &s.frontend) } else { Vec::new() },
             }
         })

@@ -103,6 +103,24 @@ fn a_renamed_pool_is_told_as_such_with_what_else_changes() {
 }
 
 #[test]
+fn a_pool_that_takes_the_place_of_another_is_told_with_its_addresses() {
+    let old = read(EVERYTHING).network;
+    let mut new = old.to_wire().clone();
+    let pool = new.pools.iter_mut().find(|pool| pool.name == "wan-na").unwrap();
+    pool.name = "uplink".into();
+    pool.last[15] ^= 1;
+    new.relationships.iter_mut().flat_map(|r| &mut r.pools).filter(|name| *name == "wan-na").for_each(
+        |name| {
+            *name = "uplink".into();
+        },
+    );
+    let lines = differences(&old, &in_place_of(old.to_wire(), new).unwrap());
+    for begin in ["pool wan-na: taken out (2001:db8:", "pool uplink: new (2001:db8:"] {
+        assert!(lines.iter().any(|line| line.starts_with(begin)), "{lines:?}");
+    }
+}
+
+#[test]
 fn a_host_is_told_key_by_key() {
     assert_eq!(
         said(&[("2001:db8:2::9", "2001:db8:2::a")]),

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_can_have_a_whole_pool_lent() {
+    fn nobody_can_have_a_whole_pool_granted() {
         let (mut named, at) = (NamedRanges::default(), LocalTime::from_millis(100_000));
         let asked = (0..4096).filter(|slice| named.name(at, *slice, 4096)).count();
         assert!(asked <= BUDGET as usize + 1, "{asked}");
