@@ -25,8 +25,7 @@ pub enum LeaseState {
     Expired = 2,
     /// The client gave it back; not yet free for another client.
     Released = 3,
-    /// An intermediate state of RFC 8156. It does not occur here. It is kept so that its number is not used for another
-    /// state.
+    /// An operator has ended it (`admin lease free`); not yet free for another client.
     PendingFree = 4,
     /// Free for any client. The owner of its range may give it away. The binding tells which client had it last.
     Free = 5,

@@ -38,7 +38,7 @@ pub use watch::MutualTls;
 
 use crate::identity::Identity;
 
-/// How often an HTTP/2 ping is sent on a connection, idle or not.
+/// An HTTP/2 ping is sent when nothing was received for this long, also on a connection without calls.
 pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long a ping may go unanswered before the connection is given up.

@@ -2,7 +2,7 @@
 //!
 //! Owns: RocksDB's options, with the reason for each, and the operator's limits on memory. Does not know: keys.
 //! Invariants: point-in-time recovery (a torn tail of the write-ahead log is dropped and only unsynced writes can be in
-//! it; the only mode that allows recycled log files); all columns of a database are flushed together, so that what one
+//! it; it allows recycled log files); all columns of a database are flushed together, so that what one
 //! column's files hold is never ahead of another's after a crash.
 
 use rocksdb::{BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, Options};

@@ -1,6 +1,6 @@
 //! The states of a session, and what it may do in each. No other module decides that.
 //!
-//! | the session | gives new leases | extends leases | asks for ranges, claims, serves | returns ranges | Reconfigure |
+//! | the session | gives new leases | extends leases | asks for ranges, adopts, serves | returns ranges | Reconfigure |
 //! | --- | --- | --- | --- | --- | --- |
 //! | is the present one | yes | yes | yes | yes | yes |
 //! | the same, while it is drained | no | yes | no | yes | yes |
