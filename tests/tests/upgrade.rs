@@ -236,6 +236,11 @@ fn a_store_node_that_is_upgraded_first_can_lead_released_ones() {
     let refused = admin(&binary(), &profile, &history);
     let said = String::from_utf8_lossy(&refused.stderr);
     assert!(said.contains("it runs an older release, which cannot do this"), "{said}");
+    let longer = folder.path().join("longer.toml");
+    std::fs::write(&longer, NETWORK.replace("valid_lifetime = \"1h\"", "valid_lifetime = \"2h\"")).unwrap();
+    let tried = admin(&binary(), &profile, &["network", "apply", "--dry-run", longer.to_str().unwrap()]);
+    let said = String::from_utf8_lossy(&tried.stderr);
+    assert!(tried.status.success() && said.contains("leader runs the first release"), "{said}");
     for name in STORES {
         exchange(&mut cluster, name, &binary());
     }

@@ -165,6 +165,18 @@ impl<'t> Sheet<'t> {
                 "names no client: give its DUID, its hardware address, or what its relay says".to_owned()
             );
         }
+        if cells.iter().all(|(key, _)| key.ends_with("_id") || key.ends_with("_lifetime")) {
+            return Err("has no name, link, address or option, so it may be a total or a remark: if it is a host, name it"
+                .to_owned());
+        }
+        if let Some((_, text)) =
+            cells.iter().find(|(key, text)| key.ends_with("_id") && has_needless_point(text))
+        {
+            let words = format!(
+                "`{text}` may be a number to which a program added `.0`: it is kept, and relays must send it so"
+            );
+            self.note("point", words);
+        }
         // Otherwise the row would replace a host that has these addresses with one that has none.
         if host.fixed.is_empty()
             && let Some(title) = self.header.unread_with_addresses(record)
@@ -189,7 +201,7 @@ impl<'t> Sheet<'t> {
             self.note(
                 "name",
                 format_args!(
-                    "has no name of small letters, digits, `-` and `.`: the host is called `{name}`"
+                    "the host is called `{name}`: a name is needed, and may have only small letters, digits, `-` and `.`"
                 ),
             );
             host.name = name;
@@ -208,6 +220,10 @@ fn has_closed_quotes(row: &str, separator: u8) -> bool {
         && after_closing.all(|part| {
             part.bytes().next().is_none_or(|next| next == separator || next.is_ascii_whitespace())
         })
+}
+
+fn has_needless_point(text: &str) -> bool {
+    text.strip_suffix(".0").is_some_and(|whole| whole.bytes().all(|octet| octet.is_ascii_digit()))
 }
 
 fn trimmed(cell: &str) -> &str {

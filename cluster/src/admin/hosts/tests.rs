@@ -132,6 +132,15 @@ fn a_wait_is_as_long_as_what_is_not_heard() {
     assert!(said(true, Some(3_600_000), false).contains("within moments"));
     assert!(said(false, None, false).contains("only after"));
     assert!(said(false, None, true).contains("is served already"));
+    assert!(said(false, Some(3_600_000), true).contains("Under another DUID the host gets it in 1h"));
+}
+
+#[test]
+fn what_a_spreadsheet_adds_to_a_column_of_ports_is_noticed() {
+    let (hosts, refused, notes) =
+        read("Interface ID,IPv6 address,Lease time\n1001.0,2001:db8::9,1h\nTotal,,1h\n```,,\n");
+    assert!(hosts.len() == 1 && refused.len() == 2 && refused[0].contains("a total"), "{refused:?}");
+    assert!(notes.iter().any(|note| note.contains("`1001.0` may be a number")), "{notes:?}");
 }
 
 #[test]

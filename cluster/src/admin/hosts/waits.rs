@@ -70,14 +70,17 @@ impl WaitView {
             Some(host) => (format!("{} for {host}", self.reserved), "takes effect"),
             None => (self.reserved.clone(), "stops being reserved"),
         };
-        if self.served {
-            return format!("{subject} is served already: it waits only for the host's own earlier lease");
-        }
         let when = match longest(self.waits_for.iter().filter(|obstacle| !obstacle.heard)) {
             Some(0) => "within moments".to_owned(),
             Some(ms) => format!("in {} at the latest", span_words(ms)),
             None => "only after `frontend declare-down` or `lease free`".to_owned(),
         };
+        if self.served {
+            let duid = self.holder_duid.as_deref().unwrap_or_default();
+            return format!(
+                "{subject} is served already, to client {duid}, which had it before. Under another DUID the host gets it {when}"
+            );
+        }
         let mut line = format!("{subject} {verb} {when}");
         let mut reasons: Vec<String> = self.waits_for.iter().map(ObstacleView::words).collect();
         reasons.dedup();

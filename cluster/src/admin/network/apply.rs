@@ -14,6 +14,9 @@ use crate::config::{Checked, ConfigError, NetworkConfig, differences, in_place_o
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 
+const OLD_LEADER: &str = "warning: the store's leader runs the first release. It gives other addresses to the clients of \
+    a pool that is renamed, moved or cut anew, and ignores keys that it does not know. Finish the upgrade first";
+
 /// Prints what a file changes, then applies it.
 pub(super) async fn apply(
     command: &AdminCommand,
@@ -73,6 +76,10 @@ pub(super) async fn apply(
     }
     if !how.dry_run {
         tell_all(view::changes(&change));
+    }
+    if !planned.counts_changes && change.differences.as_ref().is_some_and(|lines| !lines.is_empty()) {
+        output::tell(OLD_LEADER);
+        is_felt = true;
     }
     tell_all(planned.warnings);
     let unseen = unseen_frontends(access, file).await;

@@ -174,7 +174,7 @@ impl Admin for Node {
         let request = request.into_inner();
         let version = (self.versions().len() + 1) as u64;
         self.applied.lock().unwrap().push(request);
-        Ok(Response::new(v1::ApplyNetworkAnswer { version, ..Default::default() }))
+        Ok(Response::new(v1::ApplyNetworkAnswer { version, counts_changes: true, ..Default::default() }))
     }
 
     async fn declare_frontend_down(

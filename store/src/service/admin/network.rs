@@ -102,7 +102,7 @@ impl AdminService {
         let changes = machine.consequences(&network);
         let links = network.links.iter().map(|link| link.name.as_str()).collect();
         let warnings = warnings::unknown_links(&replica, &links);
-        let answer = v1::ApplyNetworkAnswer { version: current + 1, changes, warnings };
+        let answer = v1::ApplyNetworkAnswer { version: current + 1, changes, warnings, counts_changes: true };
         Ok((network, answer))
     }
 
