@@ -70,8 +70,9 @@ fn judge(search: &mut Search, store: &str, talked: &ConnectionResult) {
             RefusalReason::NotLeader => search.not_leader(refused.leader_address.as_deref()),
             // The engine now asks for a new session, unless its own was superseded.
             RefusalReason::UnknownSession => search.once_more(store),
-            RefusalReason::Protocol | RefusalReason::Forbidden => search.turned_away(store),
-            RefusalReason::Superseded => {}
+            RefusalReason::Protocol | RefusalReason::Forbidden | RefusalReason::Superseded => {
+                search.turned_away(store)
+            }
         },
         End::HungUp => search.again(store),
         _ => {}

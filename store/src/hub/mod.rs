@@ -13,6 +13,7 @@
 //! - A batch is answered only through the stream, and so only once it is committed.
 
 mod connection;
+mod dead;
 mod history;
 mod hosts;
 mod inquiries;
@@ -262,8 +263,8 @@ impl Hub {
             } else if is_new_network && !machine.admits(frontend, epoch) {
                 let frontend = frontend.clone();
                 self.send_stranger_away(id, &frontend);
-            } else if machine.is_shut_out(epoch) {
-                self.send_dead_away(id, epoch);
+            } else if machine.is_shut_out(epoch) && !self.needs_last_entry(id, epoch, &events) {
+                self.send_dead_away(id, epoch, machine);
             } else if joined.contains(frontend) {
                 // The frontend needs leases that its stream did not bring. It reconnects and loads them.
                 self.close(id);
@@ -298,11 +299,8 @@ impl Hub {
                 self.judge_inquiries(id, token, machine);
             }
             (Proposal::Batch { .. }, Ok(Outcome::UnknownSession)) => {
-                self.refuse(
-                    id,
-                    RefusalReason::UnknownSession,
-                    "the session is dead for certain, or was never opened",
-                );
+                let epoch = connection.stream.as_ref().map_or(Epoch::NONE, |stream| stream.epoch);
+                self.send_dead_away(id, epoch, machine);
             }
             (Proposal::Batch { .. }, Ok(Outcome::BatchOutOfOrder { applied })) => {
                 let detail = format!("a batch is out of order: the last taken is {applied}");

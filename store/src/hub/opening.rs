@@ -1,6 +1,7 @@
 //! Opens and resumes sessions, and handles the messages of a session that was welcomed.
 
 use super::connection::{Connection, Load, Progress, Proposal, Stream};
+use super::dead::has_ended;
 use super::hosts::needs_hosts;
 use super::{ConnectionId, Hub, HubOutput, Token};
 use crate::machine::{Command, Machine, SessionView};
@@ -50,13 +51,7 @@ impl Hub {
             return;
         }
         match machine.session(hello.resume_epoch) {
-            None => {
-                let detail = format!(
-                    "session {} is unknown: it is dead for certain, or of another cluster",
-                    hello.resume_epoch
-                );
-                self.refuse(id, RefusalReason::UnknownSession, &detail);
-            }
+            None => self.send_dead_away(id, hello.resume_epoch, machine),
             Some(session) if session.frontend != frontend => {
                 let detail = format!("session {} is of frontend `{}`", hello.resume_epoch, session.frontend);
                 self.refuse(id, RefusalReason::Forbidden, &detail);
@@ -76,12 +71,6 @@ impl Hub {
              is let in then, without a restart"
         );
         self.refuse(id, RefusalReason::Forbidden, &detail);
-    }
-
-    /// Refuses a session that is shut out. It must not read what is acknowledged from now on (R6).
-    pub(super) fn send_dead_away(&mut self, id: ConnectionId, epoch: Epoch) {
-        let detail = format!("session {epoch} was superseded, and has been silent for too long");
-        self.refuse(id, RefusalReason::UnknownSession, &detail);
     }
 
     /// Whether the stream can go on where the session was. The session must have finished its load, and the history
@@ -113,14 +102,10 @@ impl Hub {
         resume: Option<LogIndex>,
         machine: &Machine,
     ) {
-        let Some(session) = machine.session(epoch) else {
-            self.refuse(id, RefusalReason::UnknownSession, "the session was forgotten meanwhile");
+        let Some(session) = machine.session(epoch).filter(|_| !machine.is_shut_out(epoch)) else {
+            self.send_dead_away(id, epoch, machine);
             return;
         };
-        if machine.is_shut_out(epoch) {
-            self.send_dead_away(id, epoch);
-            return;
-        }
         // The configuration may have changed since the Hello.
         if !machine.admits(&session.frontend, epoch) {
             self.send_stranger_away(id, &session.frontend);
@@ -307,7 +292,7 @@ fn has_ended_successor(machine: &Machine, frontend: &FrontendId, epoch: Epoch) -
         return false;
     }
     let mut current = machine.sessions().filter(|s| s.current && s.frontend == *frontend);
-    current.next().is_some_and(|s| s.closed || s.ended || s.declared_down.is_some())
+    current.next().is_some_and(|s| has_ended(&s))
 }
 
 fn newest_session(machine: &Machine, frontend: &FrontendId) -> Option<Epoch> {

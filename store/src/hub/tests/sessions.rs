@@ -258,22 +258,44 @@ fn r6_a_superseded_session_that_was_silent_for_too_long_reads_no_later_acknowled
     let (old, b) = (w.open(id(1), "fe-a"), w.open(id(2), "fe-b"));
     w.request_range(id(2), b, 1);
     w.request_range(id(1), old, 1);
-    w.open(id(3), "fe-a");
+    let new = w.open(id(3), "fe-a");
     let mut last_read = 0;
-    for hour in 0..72 {
+    for hour in 0..62 {
         w.pass(Duration::from_secs(3600));
         let (of_b, of_old) = (id(10 + 2 * hour), id(11 + 2 * hour));
         w.hello(of_b, "fe-b", Some((b, w.machine.applied())));
         w.hello(of_old, "fe-a", Some((old, w.machine.applied())));
         let update = w.promise(3);
         w.batch(of_b, b, hour + 2, |batch| batch.updates.push(update));
+        if hour <= 60 {
+            w.batch(id(3), new, hour + 1, |batch| batch.closing = hour == 60);
+        }
         w.commit();
         let told = w.take(of_old);
         if events(&told).iter().any(|event| matches!(event, StoreEvent::Lease(_))) {
             last_read = hour;
         } else {
-            assert_eq!(refusal(&told), Some(RefusalReason::UnknownSession), "hour {hour}");
+            let reason = if hour <= 60 { RefusalReason::Superseded } else { RefusalReason::UnknownSession };
+            assert_eq!(refusal(&told), Some(reason), "hour {hour}");
         }
     }
     assert!((24..27).contains(&last_read), "autonomy and MCLT are 25 hours: {last_read}");
+}
+
+#[test]
+fn r6_a_session_that_is_forgotten_at_once_still_reads_why() {
+    let mut w = World::new();
+    let old = w.open(id(1), "fe-a");
+    w.open(id(2), "fe-a");
+    w.take(id(1));
+    w.batch(id(1), old, 1, |batch| batch.closing = true);
+    w.commit();
+    assert!(w.machine.session(old).is_none());
+    assert!(matches!(&events(&w.take(id(1)))[..], [StoreEvent::Batch(_)]), "its clean stop is confirmed");
+
+    let mut w = World::unconfigured();
+    w.open(id(1), "fe-a");
+    w.take(id(1));
+    w.open(id(2), "fe-a");
+    assert!(matches!(&events(&w.take(id(1)))[..], [StoreEvent::Superseded { .. }]));
 }

@@ -124,7 +124,8 @@ impl Machine {
         for epoch in &declared {
             if let Some(session) = self.sessions.change(*epoch) {
                 session.declared_down = None;
-                session.knows_until = session.proven_gone.and(session.knows_until);
+                // A superseded session that learns nothing more stays so. For the newest one this undoes a removal.
+                session.knows_until = session.superseded_by.and(session.knows_until);
             }
             let past = self.sessions.get(epoch).is_some_and(|s| self.time >= self.deadline_of(s));
             if let Some(session) = self.sessions.change(*epoch) {

@@ -10,7 +10,8 @@ use leasehold_proto::time::ClusterTime;
 use leasehold_proto::words::Epoch;
 use std::time::Duration;
 
-/// A superseded process that still runs acknowledges what it reads. It is left in, so that it can take its name back.
+/// A superseded process that still runs sends a batch every two minutes. It is left in, so that it follows the
+/// configuration and can take its name back.
 const SILENT_FOR: Duration = Duration::from_secs(600);
 
 impl Machine {

@@ -12,6 +12,10 @@ use leasehold_proto::time::LocalTime;
 use leasehold_proto::words::{PoolId, Prefix, RangeId, UpdateSeq};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// The store shuts out a superseded session that sends no batch for ten minutes (R6).
+const SUPERSEDED_TELLS_EVERY: Duration = Duration::from_secs(120);
 
 /// At most this many batches are in flight.
 const IN_FLIGHT_MAX: usize = 8;
@@ -192,11 +196,15 @@ impl Leases {
         [self.extend_at(), self.session.events.ack_at(), retry].into_iter().flatten().min()
     }
 
-    /// When the next batch is due that extends the session; `None` if the session cannot be extended.
+    /// When the next batch is due that extends the session, or shows that a superseded one still runs.
     fn extend_at(&self) -> Option<LocalTime> {
         let last_sent = self.session.batches.last_sent;
-        let at = last_sent.map_or(LocalTime::ZERO, |at| at + self.network.extend_every());
-        (self.session.life == Life::Current).then_some(at)
+        let every = match self.session.life {
+            Life::Current => self.network.extend_every(),
+            Life::Superseded { .. } => SUPERSEDED_TELLS_EVERY,
+            Life::Over => return None,
+        };
+        Some(last_sent.map_or(LocalTime::ZERO, |at| at + every))
     }
 
     /// Whether there is no bound of cluster time, and no batch in flight whose answer will prove one.

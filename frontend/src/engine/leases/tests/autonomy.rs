@@ -177,6 +177,15 @@ fn r6_a_superseded_session_extends_but_creates_nothing_and_asks_for_nothing() {
 }
 
 #[test]
+fn r6_a_superseded_session_shows_the_store_that_it_still_runs() {
+    let mut b = Bench::ready();
+    b.entry(vec![StoreEvent::Superseded { by: Epoch(101), at: LogIndex(b.index) }]);
+    b.settle();
+    b.ms += 121_000;
+    assert_eq!(b.drain().len(), 1);
+}
+
+#[test]
 fn fo_914_a_session_past_its_deadline_is_told_out_and_then_followed_by_another() {
     let mut b = Bench::ready();
     b.create(1).unwrap();
