@@ -18,8 +18,9 @@ use std::time::Duration;
 /// A session that reports no client may be accused only after it has been connected for this long.
 const REPORTS_COUNT_AFTER: Duration = Duration::from_secs(2);
 /// A frontend that stops serving has this long to get its last leases committed. Its partner answers the messages of
-/// the last two seconds once more, and would give these clients second leases.
-const TELLS_WITHIN: Duration = Duration::from_millis(100);
+/// the last two seconds once more, and would give these clients second leases. Why 300 ms: a commit on
+/// slow disks fits in, and no client sends again so soon.
+const TELLS_WITHIN: Duration = Duration::from_millis(300);
 
 impl Hub {
     /// Takes a session's heartbeat. If the session was superseded or closed, its heartbeat says nothing about the

@@ -165,6 +165,8 @@ fn a_frontend_that_stops_serving_has_a_moment_to_get_its_last_leases_committed()
     let a = w.open(id(1), "fe-a");
     w.heartbeat_with(id(1), a, |h| (h.serving, h.dirty_leases) = (false, 1));
     assert!(is_live(&w, "fe-a"));
-    w.pass(MS(100));
+    w.pass(MS(250));
+    assert!(is_live(&w, "fe-a"), "its commit may be slow");
+    w.pass(MS(50));
     assert!(!is_live(&w, "fe-a"));
 }
