@@ -1,6 +1,6 @@
 //! One client, one answer: what keeps two partners from giving a client two leases.
 
-use super::lab::{ADDRESSES, checked, network, prefix};
+use super::lab::{ADDRESSES, LAN, checked, network, prefix};
 use super::message::{DUID, OTHER_DUID};
 use super::{Lab, Msg};
 use crate::codec::Discard;
@@ -27,6 +27,23 @@ fn sv_115_a_client_that_says_it_has_waited_is_left_to_a_partner_that_answers() {
         lab.lease(OFFERED, DUID, 1, LeaseState::Active);
         assert!(lab.wait(300).is_empty(), "the partner's lease is the sign");
         assert_eq!((lab.discarded(Discard::NotOurs), lab.engine.counters().replies), (1, 0));
+    }
+}
+
+/// The partner reads that its link is down some milliseconds later than this frontend.
+#[test]
+fn fo_206_an_offer_of_a_partner_whose_link_was_just_called_down_waits_for_a_sign() {
+    for (is_parked, has_answered) in [(true, true), (true, false), (false, true), (false, false)] {
+        let mut lab = Lab::with("fe-b", network());
+        lab.range(ADDRESSES, 8, Some("fe-a"), false);
+        assert!(!is_parked || lab.send(request()).is_none());
+        assert!(lab.service("fe-a", true, &[LAN], None).is_empty());
+        assert!(is_parked || lab.send(request()).is_none());
+        if has_answered {
+            lab.lease(OFFERED, DUID, 1, LeaseState::Active);
+        }
+        assert_eq!(lab.wait(200).len(), usize::from(!has_answered));
+        assert!(lab.wait(2000).is_empty());
     }
 }
 
@@ -254,7 +271,7 @@ fn apart_with_a_request_left() -> Lab {
 #[test]
 fn a_request_that_was_left_to_the_partner_stays_left_when_they_hear_of_each_other_again() {
     let mut lab = apart_with_a_request_left();
-    assert!(lab.service("fe-a", true, &[super::lab::LAN], None).is_empty());
+    assert!(lab.service("fe-a", true, &[LAN], None).is_empty());
 }
 
 #[test]
