@@ -91,7 +91,7 @@ fn link_name(network: Option<&Network>, link: LinkId) -> &str {
 fn tell_registration(note: &RegistrationNote, network: Option<&Network>) {
     let address = Ipv6Addr::from_bits(note.address);
     let link = link_name(network, note.link);
-    match note.fate {
+    match note.outcome {
         RegistrationOutcome::Registered => {
             tracing::info!(%address, link, "a host registered an address of its own")
         }

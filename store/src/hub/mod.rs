@@ -13,7 +13,6 @@
 //! - A batch is answered only through the stream, and so only once it is committed.
 
 mod connection;
-mod dead;
 mod history;
 mod hosts;
 mod inquiries;
@@ -22,6 +21,7 @@ mod liveness;
 mod opening;
 mod relays;
 mod service;
+mod shut_out;
 mod stamp;
 mod states;
 mod stream;
@@ -264,7 +264,7 @@ impl Hub {
                 let frontend = frontend.clone();
                 self.send_stranger_away(id, &frontend);
             } else if machine.is_shut_out(epoch) && !self.needs_last_entry(id, epoch, &events) {
-                self.send_dead_away(id, epoch, machine);
+                self.refuse_shut_out(id, epoch, machine);
             } else if joined.contains(frontend) {
                 // The frontend needs leases that its stream did not bring. It reconnects and loads them.
                 self.close(id);
@@ -300,7 +300,7 @@ impl Hub {
             }
             (Proposal::Batch { .. }, Ok(Outcome::UnknownSession)) => {
                 let epoch = connection.stream.as_ref().map_or(Epoch::NONE, |stream| stream.epoch);
-                self.send_dead_away(id, epoch, machine);
+                self.refuse_shut_out(id, epoch, machine);
             }
             (Proposal::Batch { .. }, Ok(Outcome::BatchOutOfOrder { applied })) => {
                 let detail = format!("a batch is out of order: the last taken is {applied}");

@@ -1,8 +1,8 @@
 //! Opens and resumes sessions, and handles the messages of a session that was welcomed.
 
 use super::connection::{Connection, Load, Progress, Proposal, Stream};
-use super::dead::has_ended;
 use super::hosts::needs_hosts;
+use super::shut_out::has_ended;
 use super::{ConnectionId, Hub, HubOutput, Token};
 use crate::machine::{Command, Machine, SessionView};
 use leasehold_proto::session::{FromStore, Hello, RefusalReason, StoreEvent, StreamEntry, ToStore, Welcome};
@@ -51,7 +51,7 @@ impl Hub {
             return;
         }
         match machine.session(hello.resume_epoch) {
-            None => self.send_dead_away(id, hello.resume_epoch, machine),
+            None => self.refuse_shut_out(id, hello.resume_epoch, machine),
             Some(session) if session.frontend != frontend => {
                 let detail = format!("session {} is of frontend `{}`", hello.resume_epoch, session.frontend);
                 self.refuse(id, RefusalReason::Forbidden, &detail);
@@ -103,7 +103,7 @@ impl Hub {
         machine: &Machine,
     ) {
         let Some(session) = machine.session(epoch).filter(|_| !machine.is_shut_out(epoch)) else {
-            self.send_dead_away(id, epoch, machine);
+            self.refuse_shut_out(id, epoch, machine);
             return;
         };
         // The configuration may have changed since the Hello.

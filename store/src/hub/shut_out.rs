@@ -9,7 +9,7 @@ use leasehold_proto::words::Epoch;
 impl Hub {
     /// Refuses a session that must not read what is acknowledged from now on. Its process must not open a new one while
     /// that would take the name from another.
-    pub(super) fn send_dead_away(&mut self, id: ConnectionId, epoch: Epoch, machine: &Machine) {
+    pub(super) fn refuse_shut_out(&mut self, id: ConnectionId, epoch: Epoch, machine: &Machine) {
         let Some(connection) = self.connections.get(&id) else { return };
         let is_successor =
             |s: &SessionView| s.current && s.frontend == connection.frontend && s.epoch > epoch;

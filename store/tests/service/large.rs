@@ -27,7 +27,7 @@ async fn a_configuration_of_7_mib_is_applied_shown_and_reaches_frontends() {
     // Connected frontends get the next configuration by their stream.
     large.hosts.pop();
     let next = cluster.apply_network(large).await;
-    frontend.until(&cluster, "the next", |f| f.network.as_ref().is_some_and(|n| n.version >= next)).await;
+    frontend.until(&cluster, "the next", |f| f.network.as_ref().is_some_and(|n| n.version == next)).await;
     assert_eq!(frontend.network.as_ref().unwrap().hosts.len(), 44_999);
     cluster.stop().await;
 }

@@ -125,7 +125,7 @@ impl<S: ReplySink> Desk<'_, S> {
         cx.leaves_first_copy = !self.leases.has_read_what_it_missed() && self.is_first_copy(&cx, cause);
         let planned = plan(&cx, self.leases);
         if cx.leaves_first_copy && matches!(planned, Err(Discard::UnrecordedLease)) {
-            self.left_first_copy(&cx);
+            self.note_first_copy(&cx);
         }
         if self.leases.awaited_ranges() != [None; 2] {
             return Err(Discard::RangePending);

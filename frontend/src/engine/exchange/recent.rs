@@ -3,7 +3,7 @@
 use hashbrown::HashMap;
 
 /// An entry is kept until at least this many others were noted. The table has at most twice as many.
-pub(super) const KEPT_AT_LEAST: usize = 16_384;
+const KEPT_AT_LEAST: usize = 16_384;
 
 #[derive(Debug, Default)]
 pub(super) struct Recent<V> {

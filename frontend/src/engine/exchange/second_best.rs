@@ -93,7 +93,7 @@ impl<S: ReplySink> Desk<'_, S> {
 
     /// Notes that the first copy of a message was left to the partner.
     #[cold]
-    pub(super) fn left_first_copy(&mut self, cx: &Context<'_, '_>) {
+    pub(super) fn note_first_copy(&mut self, cx: &Context<'_, '_>) {
         let key = message_key(cx.client_hash, cx.message);
         if self.exchange.first_copies.get(key).is_none() {
             self.exchange.first_copies.note(key, self.now);

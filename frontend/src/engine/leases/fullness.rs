@@ -47,10 +47,10 @@ impl Leases {
             return Some(Fullness { taken, ended: 0, size: last.saturating_add(1), ask_in });
         }
         let on_link = self.network()?.link(pool.link).map_or(&[][..], |link| &link.prefixes);
-        let reserved = SpecialAddresses::of(pool, on_link);
+        let special = SpecialAddresses::of(pool, on_link);
         let slots = (0..=last).map(|slot| pool.geometry.prefix_at(slot));
         let (mut taken, mut ended, mut size) = (0, 0, 0);
-        for prefix in slots.filter(|prefix| !reserved.has(*prefix)) {
+        for prefix in slots.filter(|prefix| !special.has(*prefix)) {
             size += 1;
             taken += u64::from(!self.records.is_free(prefix));
             ended += u64::from(self.records.of(prefix).is_some_and(|record| record.state().awaits_freeing()));

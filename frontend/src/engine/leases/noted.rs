@@ -27,7 +27,7 @@ pub enum RegistrationOutcome {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RegistrationNote {
     /// What became of it.
-    pub fate: RegistrationOutcome,
+    pub outcome: RegistrationOutcome,
     /// The registered address.
     pub address: u128,
     /// The link of the client.
@@ -43,10 +43,10 @@ pub(super) struct RegistrationNotes {
 
 impl Leases {
     /// Notes what became of a registration.
-    pub fn note_registration(&mut self, fate: RegistrationOutcome, address: u128, link: LinkId) {
+    pub fn note_registration(&mut self, outcome: RegistrationOutcome, address: u128, link: LinkId) {
         let RegistrationNotes { notes, left_out } = &mut self.registration_notes;
         if notes.len() < NOTES_MAX {
-            notes.push(RegistrationNote { fate, address, link });
+            notes.push(RegistrationNote { outcome, address, link });
         } else {
             *left_out += 1;
         }

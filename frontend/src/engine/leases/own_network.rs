@@ -95,7 +95,7 @@ impl OwnNetwork {
         self.network.iter().flat_map(|network| self.own.pools(network))
     }
 
-    /// All of this frontend's pools, each with its reserved addresses.
+    /// All of this frontend's pools, each with its special addresses.
     pub(super) fn pools_with_special_addresses(&self) -> impl Iterator<Item = (&Pool, SpecialAddresses)> {
         let links = self.network.iter().flat_map(|network| &network.links);
         let prefixes: BTreeMap<LinkId, &[Prefix]> =

@@ -115,7 +115,7 @@ impl Machine {
 
     /// Forgets a frontend that left a relationship, owns nothing there and has told everything, once it has also
     /// acknowledged the events sent to it. It then gets no more events about the relationship's leases, and its
-    /// autonomy no longer depends on the relationship's pools. Returns whether there is nothing left to do.
+    /// autonomy follows from its other pools alone. Returns whether there is nothing left to do.
     pub(in crate::machine) fn forget_partner(
         &mut self,
         relationship: RelationshipId,
@@ -142,7 +142,7 @@ impl Machine {
             members.frontends.remove(frontend);
             members.settled.remove(frontend);
         }
-        // Leases no longer wait for this frontend to be dead for certain. And a session's deadline depends on its
+        // Ended leases need not wait for a frontend that is forgotten. And a session's deadline depends on its
         // pools, which have changed.
         self.look_again_at(relationship);
         self.schedule_sessions();

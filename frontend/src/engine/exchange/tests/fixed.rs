@@ -8,7 +8,7 @@ use leasehold_proto::host::{Access, FixedBounds, HostEvent, Reservation};
 use leasehold_proto::lease::{LeaseState, UpdateKind};
 use leasehold_proto::session::{FromStore, LoadChunk, StoreEvent, ToStore, Welcome};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Duid, Epoch, LogIndex, UpdateSeq};
+use leasehold_proto::words::{Duid, Epoch, LogIndex};
 use std::sync::Arc;
 
 const OUTSIDE: &str = "2001:db8:1::5";
@@ -61,15 +61,9 @@ fn load_anew(lab: &mut Lab, epoch: u64) {
     lab.drain();
     lab.apply(FromStore::Welcome(Welcome {
         epoch: Epoch(epoch),
-        index: LogIndex(lab.index),
-        resumed: false,
-        applied_sequence: UpdateSeq(0),
         network: Some(checked(network())),
-        supersedes: Epoch::NONE,
-        draining: false,
-        reconfigure_secret: None,
-        reconfigure_orders: 0,
         hosts_follow: true,
+        ..lab.welcome()
     }));
 }
 

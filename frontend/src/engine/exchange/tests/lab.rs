@@ -205,29 +205,16 @@ impl Lab {
         ]);
         lab.engine.connected(lab.now);
         lab.drain();
-        lab.apply(FromStore::Welcome(Welcome {
-            epoch: Epoch(EPOCH),
-            index: LogIndex(10),
-            resumed: false,
-            applied_sequence: UpdateSeq(0),
-            network: Some(checked(wire)),
-            supersedes: Epoch::NONE,
-            draining: false,
-            reconfigure_secret: None,
-            reconfigure_orders: 0,
-            hosts_follow: false,
-        }));
+        lab.apply(FromStore::Welcome(Welcome { network: Some(checked(wire)), ..lab.welcome() }));
         lab
     }
 
-    /// The frontend connects again, and the store resumes its session. Nothing was under way.
-    pub(super) fn resume(&mut self) -> Vec<Answered> {
-        self.engine.connected(self.now);
-        self.drain();
-        self.apply(FromStore::Welcome(Welcome {
+    /// The Welcome of a session that loads, without a network or hosts.
+    pub(super) fn welcome(&self) -> Welcome {
+        Welcome {
             epoch: Epoch(EPOCH),
             index: LogIndex(self.index),
-            resumed: true,
+            resumed: false,
             applied_sequence: UpdateSeq(0),
             network: None,
             supersedes: Epoch::NONE,
@@ -235,7 +222,14 @@ impl Lab {
             reconfigure_secret: None,
             reconfigure_orders: 0,
             hosts_follow: false,
-        }))
+        }
+    }
+
+    /// The frontend connects again, and the store resumes its session. Nothing was under way.
+    pub(super) fn resume(&mut self) -> Vec<Answered> {
+        self.engine.connected(self.now);
+        self.drain();
+        self.apply(FromStore::Welcome(Welcome { resumed: true, ..self.welcome() }))
     }
 
     pub(super) fn load_done(&mut self) -> Vec<Answered> {

@@ -223,8 +223,8 @@ fn sv_381_what_became_of_registrations_is_noted_for_the_log_without_names_of_cli
     send(&mut lab, "2001:db8:1::1810", by(DUID, "2001:db8:1::1810", [1, 0, 3]));
     send(&mut lab, "2001:db8:77::7", by(DUID, "2001:db8:77::7", [1, 0, 4]));
     let (notes, left_out) = lab.engine.take_registration_notes();
-    let fates: Vec<_> = notes.iter().map(|note| note.fate).collect();
-    assert_eq!((fates, left_out), (vec![Registered, TakenOver, Leased, OffLink], 0));
+    let outcomes: Vec<_> = notes.iter().map(|note| note.outcome).collect();
+    assert_eq!((outcomes, left_out), (vec![Registered, TakenOver, Leased, OffLink], 0));
     assert!(notes[..2].iter().all(|note| (note.address, note.link) == (ip(OWN).to_bits(), LAN)));
     // A flood is counted, not listed.
     for n in 0..100 {

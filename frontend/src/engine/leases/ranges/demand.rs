@@ -150,7 +150,7 @@ impl Demand {
     /// The pool has other settings.
     pub(super) fn reshape(&mut self, pool: &Pool) {
         let scale = Scale::of(pool);
-        // If the pool has grown, the store's answer that it is dry no longer holds.
+        // The store called the pool dry at its former size. A larger pool has ranges again.
         self.dry &= scale.pool_ranges <= self.scale.pool_ranges;
         self.scale = scale;
         self.reserve.reshape(pool);

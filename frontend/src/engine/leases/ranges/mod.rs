@@ -84,7 +84,7 @@ impl Ranges {
         }
     }
 
-    /// Takes a new configuration. `pools`: this frontend's pools, each with its reserved addresses.
+    /// Takes a new configuration. `pools`: this frontend's pools, each with its special addresses.
     pub(super) fn configure<'a>(
         &mut self,
         pools: impl Iterator<Item = (&'a Pool, SpecialAddresses)>,
@@ -92,18 +92,18 @@ impl Ranges {
         loaded: bool,
     ) {
         let mut old = std::mem::take(&mut self.pools);
-        for (pool, reserved) in pools {
+        for (pool, special) in pools {
             let known = old.remove(&pool.id);
             // A pool keeps its ranges if its end or its settings changed, or if it is configured again. But its slots
             // are gone through anew to find which are free and which are kept.
-            let is_kept = known.as_ref().is_some_and(|p| p.fits(pool, &reserved));
+            let is_kept = known.as_ref().is_some_and(|p| p.fits(pool, &special));
             let mut ranges = match known {
                 Some(mut ranges) if is_kept => {
                     ranges.demand.reshape(pool);
                     ranges
                 }
-                Some(ranges) => ranges.reshaped(pool, reserved),
-                None => PoolRanges::new(pool, reserved),
+                Some(ranges) => ranges.reshaped(pool, special),
+                None => PoolRanges::new(pool, special),
             };
             let first = RangeId { pool: pool.id, slice: 0 };
             let last = RangeId { pool: pool.id, slice: u64::MAX };

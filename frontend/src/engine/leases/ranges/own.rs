@@ -92,7 +92,7 @@ pub(super) struct OwnedRange {
     /// The store has granted another range for new clients. This one serves only clients that name an address in it.
     replaced: bool,
     slots: Slots,
-    /// How many slots are not reserved; 0 in a range without a map.
+    /// How many slots are not special addresses; 0 in a range without a map.
     usable: u64,
     /// When a free lease of this range was last found for a client.
     found_at: Cell<Option<LocalTime>>,
@@ -102,7 +102,7 @@ impl OwnedRange {
     /// `fresh`: the range never had an owner before, so there are no leases in it.
     pub(super) fn new(
         geometry: &Geometry,
-        reserved: &SpecialAddresses,
+        special: &SpecialAddresses,
         slice: u64,
         fresh: bool,
         loaded: bool,
@@ -113,7 +113,7 @@ impl OwnedRange {
             // At most 2^16, by the comparison above.
             let mut map = FreeMap::new(usize::try_from(size).unwrap_or(0) + 1, true);
             for offset in 0..map.len() {
-                if reserved.has(geometry.prefix_at(first + offset as u64)) {
+                if special.has(geometry.prefix_at(first + offset as u64)) {
                     map.set(offset, false);
                 }
             }
@@ -275,7 +275,7 @@ impl OwnedRange {
     pub(super) fn set(
         &mut self,
         geometry: &Geometry,
-        reserved: &SpecialAddresses,
+        special: &SpecialAddresses,
         affinity: Duration,
         slot: u64,
         (before, now): (Vacancy, Vacancy),
@@ -284,7 +284,7 @@ impl OwnedRange {
         match &mut self.slots {
             Slots::Dense(map, kept) => {
                 let offset = usize::try_from(offset).unwrap_or(usize::MAX);
-                let is_free = now.is_free() && !reserved.has(geometry.prefix_at(slot));
+                let is_free = now.is_free() && !special.has(geometry.prefix_at(slot));
                 match now.kept_until(affinity).filter(|_| is_free) {
                     Some(until) => keep(map, kept, offset, until),
                     None => {
@@ -304,13 +304,13 @@ impl OwnedRange {
     }
 
     /// R1: whether a new client may be given this slot. The caller checks the records.
-    pub(super) fn may_create(&self, geometry: &Geometry, reserved: &SpecialAddresses, slot: u64) -> bool {
+    pub(super) fn may_create(&self, geometry: &Geometry, special: &SpecialAddresses, slot: u64) -> bool {
         let Some(offset) = slot.checked_sub(self.first).filter(|_| slot <= self.last) else { return false };
         self.is_ready()
             && match &self.slots {
                 Slots::Dense(map, kept) => usize::try_from(offset)
                     .is_ok_and(|o| map.is_free(o) || kept.as_ref().is_some_and(|kept| kept.contains(o))),
-                Slots::Sparse { .. } => !reserved.has(geometry.prefix_at(slot)),
+                Slots::Sparse { .. } => !special.has(geometry.prefix_at(slot)),
             }
     }
 
@@ -319,7 +319,7 @@ impl OwnedRange {
     pub(super) fn pick(
         &self,
         geometry: &Geometry,
-        reserved: &SpecialAddresses,
+        special: &SpecialAddresses,
         kind: SlotKind,
         start: u64,
         check: &SlotCheck<'_>,
@@ -355,7 +355,7 @@ impl OwnedRange {
                     .map(|n| start.wrapping_add(n.wrapping_mul(step)))
                     .map(|h| if last == u64::MAX { h } else { h % (last + 1) })
                     .map(|offset| geometry.prefix_at(self.first + offset))
-                    .find(|prefix| !reserved.has(*prefix) && is_fit((check.vacancy)(*prefix)))
+                    .find(|prefix| !special.has(*prefix) && is_fit((check.vacancy)(*prefix)))
             }
         }
     }

@@ -34,7 +34,7 @@ pub(in crate::engine::leases) struct SearchStart {
 /// The session's own ranges of one pool.
 pub(in crate::engine::leases) struct PoolRanges {
     pub(super) geometry: Geometry,
-    reserved: SpecialAddresses,
+    special: SpecialAddresses,
     in_order: bool,
     affinity: Duration,
     by_slice: BTreeMap<u64, usize>,
@@ -55,10 +55,10 @@ pub(in crate::engine::leases) struct PoolRanges {
 }
 
 impl PoolRanges {
-    pub(super) fn new(pool: &Pool, reserved: SpecialAddresses) -> Self {
+    pub(super) fn new(pool: &Pool, special: SpecialAddresses) -> Self {
         Self {
             geometry: pool.geometry,
-            reserved,
+            special,
             in_order: pool.in_order,
             affinity: pool.affinity,
             by_slice: BTreeMap::new(),
@@ -76,10 +76,10 @@ impl PoolRanges {
     }
 
     /// An empty set of ranges for the same pool with new settings. The demand is kept.
-    pub(super) fn reshaped(self, pool: &Pool, reserved: SpecialAddresses) -> Self {
+    pub(super) fn reshaped(self, pool: &Pool, special: SpecialAddresses) -> Self {
         let mut demand = self.demand;
         demand.reshape(pool);
-        Self { demand, ..Self::new(pool, reserved) }
+        Self { demand, ..Self::new(pool, special) }
     }
 
     /// How many ranges are owned.
@@ -117,9 +117,9 @@ impl PoolRanges {
     }
 
     /// Whether the maps of these ranges are still right for the pool's present configuration.
-    pub(super) fn fits(&self, pool: &Pool, reserved: &SpecialAddresses) -> bool {
+    pub(super) fn fits(&self, pool: &Pool, special: &SpecialAddresses) -> bool {
         (self.geometry, self.in_order, self.affinity) == (pool.geometry, pool.in_order, pool.affinity)
-            && self.reserved == *reserved
+            && self.special == *special
     }
 
     /// Changes one range and updates the sums.
@@ -132,7 +132,7 @@ impl PoolRanges {
         let (before, due_before) = (range.free(), range.next_due());
         let others_unread = self.unread.saturating_sub(range.unread());
         let others_slots = self.slots.saturating_sub(range.size_in_stock());
-        let result = f(range, &self.geometry, &self.reserved);
+        let result = f(range, &self.geometry, &self.special);
         self.slots = others_slots.saturating_add(range.size_in_stock());
         self.unread = others_unread.saturating_add(range.unread());
         self.free = self.free.saturating_sub(before).saturating_add(range.free());
@@ -162,7 +162,7 @@ impl PoolRanges {
         if self.by_slice.contains_key(&slice) {
             return false;
         }
-        let Some(range) = OwnedRange::new(&self.geometry, &self.reserved, slice, fresh, loaded) else {
+        let Some(range) = OwnedRange::new(&self.geometry, &self.special, slice, fresh, loaded) else {
             return false;
         };
         let place = self.vacant.pop().unwrap_or_else(|| {
@@ -220,7 +220,7 @@ impl PoolRanges {
         self.geometry
             .slot_of(prefix)
             .and_then(|slot| Some((slot, self.at_slot(slot)?.1)))
-            .is_some_and(|(slot, range)| range.may_create(&self.geometry, &self.reserved, slot))
+            .is_some_and(|(slot, range)| range.may_create(&self.geometry, &self.special, slot))
     }
 
     /// Notes that a free lease was found for a client. If it is only offered, the client will probably request it.
@@ -236,8 +236,8 @@ impl PoolRanges {
         let slot = self.geometry.slot_of(prefix)?;
         let (place, _) = self.at_slot(slot)?;
         let affinity = self.affinity;
-        self.change(place, |range, geometry, reserved| {
-            range.set(geometry, reserved, affinity, slot, vacancy);
+        self.change(place, |range, geometry, special| {
+            range.set(geometry, special, affinity, slot, vacancy);
             range.next_due()
         })?
     }
@@ -278,7 +278,7 @@ impl PoolRanges {
             };
             let start = if in_order { 0 } else { start_at.client };
             let range = self.owned.get(place)?.as_ref()?;
-            if let Some(prefix) = range.pick(&self.geometry, &self.reserved, kind, start, check) {
+            if let Some(prefix) = range.pick(&self.geometry, &self.special, kind, start, check) {
                 range.found(now);
                 return Some(prefix);
             }

@@ -10,40 +10,40 @@ use leasehold_proto::words::{IaKind, Prefix};
 /// Reserved interface ids: subnet-router anycast; reserved subnet anycast; the block under IANA's Ethernet OUI.
 const RESERVED: [(u64, u64); 3] =
     [(0, 0), (0xfdff_ffff_ffff_ff80, 0xfdff_ffff_ffff_ffff), (0x0200_5eff_fe00_0000, 0x0200_5eff_feff_ffff)];
-/// Prefixes of this length or longer have no reserved addresses.
+/// Prefixes of this length or longer have no special addresses.
 const SMALL_BITS: u8 = 127;
 
-/// The reserved addresses of one pool. Delegated prefixes have none, since they have no interface ids.
+/// The special addresses of one pool. Delegated prefixes have none, since they have no interface ids.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::engine::leases) struct SpecialAddresses {
     kind: IaKind,
     /// Anycast addresses inside the pool, sorted. Those of prefixes of up to 64 bits are recognized by their interface
     /// id instead.
     anycast: Vec<u128>,
-    /// On-link prefixes without reserved addresses.
+    /// On-link prefixes without special addresses.
     small: Vec<Prefix>,
 }
 
 impl SpecialAddresses {
-    /// The reserved addresses of a pool. `on_link`: the prefixes of its link.
+    /// The special addresses of a pool. `on_link`: the prefixes of its link.
     pub(in crate::engine::leases) fn of(pool: &Pool, on_link: &[Prefix]) -> Self {
-        let mut reserved = Self { kind: pool.kind, anycast: Vec::new(), small: Vec::new() };
+        let mut special = Self { kind: pool.kind, anycast: Vec::new(), small: Vec::new() };
         if pool.kind == IaKind::Pd {
-            return reserved;
+            return special;
         }
         let (first, last) = (pool.geometry.first_bits(), pool.geometry.last_bits());
         for prefix in on_link.iter().filter(|p| p.bits() <= last && first <= p.last_bits()) {
             if prefix.len_bits() >= SMALL_BITS {
-                reserved.small.push(*prefix);
+                special.small.push(*prefix);
             } else if prefix.bits() >= first {
-                reserved.anycast.push(prefix.bits());
+                special.anycast.push(prefix.bits());
             }
         }
-        reserved.anycast.sort_unstable();
-        reserved
+        special.anycast.sort_unstable();
+        special
     }
 
-    /// Whether this address is reserved.
+    /// Whether this is a special address.
     pub(in crate::engine::leases) fn has(&self, prefix: Prefix) -> bool {
         const IID: u128 = u64::MAX as u128;
         if self.kind == IaKind::Pd {
