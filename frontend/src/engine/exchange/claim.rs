@@ -108,8 +108,8 @@ impl<S: ReplySink> Desk<'_, S> {
                 }
                 (claimed.cause, claimed.went_unanswered) = (Some(Cause::Unhandled), true);
             }
-            Occasion::Arrived | Occasion::CaughtUp { .. } | Occasion::JudgedAnew(_) => {
-                let is_left = matches!(occasion, Occasion::JudgedAnew(_));
+            Occasion::Arrived | Occasion::CaughtUp { .. } | Occasion::JudgedAnew { .. } => {
+                let is_left = matches!(occasion, Occasion::JudgedAnew { .. });
                 let relay = relay.map(|_| packet.source.to_bits());
                 let mut turn = self.turn_of(at, speaker.octets(), relay);
                 let apart_since = self.leases.apart_since(self.now, turn.partner);
@@ -124,7 +124,7 @@ impl<S: ReplySink> Desk<'_, S> {
                     Some((since, Waiting::Partner { .. })) => self.now.saturating_since(since) >= COPY_WITHIN,
                     _ => occasion == Occasion::CaughtUp { seen_again: true },
                 };
-                if let Occasion::JudgedAnew(left_to) = occasion
+                if let Occasion::JudgedAnew { left_to, .. } = occasion
                     && turn.partner != Some(left_to)
                 {
                     // The frontend to which the message was left may have dropped it. Its successor dropped it too,
@@ -146,6 +146,7 @@ impl<S: ReplySink> Desk<'_, S> {
                     && self.may_get_two_leases(at, message)
                 {
                     let waits_on = is_left && matches!(cause, Cause::Elapsed | Cause::SeenAgain)
+                        || matches!(occasion, Occasion::JudgedAnew { waits_for_sign: true, .. })
                         || matches!(self.exchange.parked.find(claimed.key), Some((_, Waiting::Sign { .. })));
                     if waits_on || self.wait_for_sign(&claimed, cause, (message, packet)) {
                         return Ok(None);

@@ -28,7 +28,7 @@ pub(super) enum Occasion<'t> {
     Arrived,
     /// It was left to this partner, and the store's word on the partners has changed. It is judged as if it had just
     /// arrived.
-    JudgedAnew(&'t FrontendId),
+    JudgedAnew { left_to: &'t FrontendId, waits_for_sign: bool },
     /// It waited while this frontend caught up with its partner, which is done or has taken too long. It is judged as if
     /// it had just arrived.
     CaughtUp { seen_again: bool },

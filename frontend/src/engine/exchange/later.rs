@@ -193,7 +193,8 @@ impl<S: ReplySink> Desk<'_, S> {
                     let waiting = taken.waiting.clone();
                     let occasion = match &waiting {
                         Waiting::Partner { partner, .. } | Waiting::Sign { partner, .. } => {
-                            Occasion::JudgedAnew(partner)
+                            let waits_for_sign = matches!(waiting, Waiting::Sign { .. });
+                            Occasion::JudgedAnew { left_to: partner, waits_for_sign }
                         }
                         Waiting::Range { is_decided, .. } => Occasion::RangeCame { is_decided: *is_decided },
                         Waiting::CatchUp { seen_again } => Occasion::CaughtUp { seen_again: *seen_again },

@@ -37,7 +37,7 @@ pub(super) fn begin<S>(desk: &mut Desk<'_, S>, packet: &Packet<'_>, occasion: &'
 pub(super) const fn occasion_word(occasion: &Occasion<'_>) -> &'static str {
     match occasion {
         Occasion::Arrived => ARRIVED,
-        Occasion::JudgedAnew(_) => "judged-anew",
+        Occasion::JudgedAnew { .. } => "judged-anew",
         Occasion::Unhandled(_) => "partner-had-its-time",
         Occasion::CaughtUp { .. } => "caught-up",
         Occasion::LookedUp => "looked-up",

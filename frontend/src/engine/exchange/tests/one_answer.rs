@@ -48,6 +48,16 @@ fn fo_206_an_offer_of_a_partner_whose_link_was_just_called_down_waits_for_a_sign
 }
 
 #[test]
+fn news_of_the_partner_does_not_prolong_the_wait_for_a_sign() {
+    let mut lab = Lab::with("fe-b", network());
+    lab.range(ADDRESSES, 8, Some("fe-a"), false);
+    lab.service("fe-a", true, &[LAN], None);
+    assert!(lab.send(request()).is_none() && lab.wait(150).is_empty());
+    assert!(lab.service("fe-a", true, &[LAN], Some(&[])).is_empty());
+    assert_eq!(lab.wait(50).len(), 1);
+}
+
+#[test]
 fn a_copy_that_comes_after_the_sign_is_answered_with_that_very_lease() {
     let mut lab = Lab::with("fe-b", network());
     assert!(lab.send(request()).is_none());
