@@ -178,6 +178,9 @@ fn a_released_cluster_is_upgraded_node_by_node_and_its_clients_notice_nothing() 
         for name in FRONTENDS {
             stop(cluster, name);
             wait_for_return(cluster, name);
+            // The partner serves alone for a round of renewals. It first answers all that it had left to this one,
+            // which takes the unoptimised released program longer than a restart.
+            pause(run, run.snapshot().elapsed_ms + 1500);
             start(cluster, name, &binary());
             cluster.wait_serving(&FRONTENDS).unwrap();
         }
