@@ -18,7 +18,7 @@ async fn a_configuration_of_7_mib_is_applied_shown_and_reaches_frontends() {
     let octets = large.encoded_len();
     assert!((7 << 20..8 << 20).contains(&octets), "{octets}");
     // On a busy machine a call is repeated, and each one makes a version.
-    cluster.apply_network(large.clone()).await;
+    let first = cluster.apply_network(large.clone()).await;
     let shown = cluster.admin(async |mut a| a.show_network(v1::ShowNetworkRequest::default()).await).await;
     assert_eq!(shown.hosts.len(), large.hosts.len());
     let mut frontend = Frontend::new("fe-a");
@@ -27,6 +27,7 @@ async fn a_configuration_of_7_mib_is_applied_shown_and_reaches_frontends() {
     // Connected frontends get the next configuration by their stream.
     large.hosts.pop();
     let next = cluster.apply_network(large).await;
+    assert!(next > first, "{next} after {first}");
     frontend.until(&cluster, "the next", |f| f.network.as_ref().is_some_and(|n| n.version == next)).await;
     assert_eq!(frontend.network.as_ref().unwrap().hosts.len(), 44_999);
     cluster.stop().await;
