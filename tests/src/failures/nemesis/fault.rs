@@ -41,7 +41,7 @@ pub(super) enum Fault {
     Drained(Node),
     /// An operator edits the network. This is not undone.
     Edited(Edit),
-    /// An operator edits the network, and rolls that back when the round is over.
+    /// An operator tries an edit on one relationship, and rolls it back when the round is over.
     RolledBack(Edit),
     /// An operator gives the addresses of the store's hosts to other visitors, from this one on. Half of them are removed
     /// when the round is over.
@@ -212,7 +212,15 @@ impl Fault {
             Self::RolledBack(edit) => {
                 let mut edited = life.network;
                 edited.edit(edit);
-                let _refused = cluster.apply(&edited.text());
+                let file = lab.folder().join("tried.toml");
+                std::fs::write(&file, edited.text())?;
+                // `[timing]` is of the whole network.
+                let only: &[&str] = if edit == Edit::Times { &[] } else { &["--only", "pair"] };
+                if let Err(error) =
+                    cluster.admin(&[&["network", "apply", &file.to_string_lossy()], only].concat())
+                {
+                    println!("    the edit was not taken: {error:#}");
+                }
                 Ok(())
             }
             // If the store refuses it now, it gets it when the round is over.
