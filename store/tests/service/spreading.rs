@@ -95,3 +95,27 @@ async fn the_leader_goes_on_by_itself_until_both_partners_are_replaced() {
     }
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_pool_in_parts_is_listed_by_the_name_in_the_file() {
+    let cluster = Cluster::start(None).await;
+    cluster.apply_network(left_to_store(&["fe-a", "fe-b"])).await;
+    let mut frontend = Frontend::new("fe-a");
+    frontend.ready(&cluster).await;
+    let update = frontend.promise(0);
+    frontend.send(|batch| batch.updates = vec![update]).await;
+    frontend.until(&cluster, "the lease is committed", Frontend::is_acknowledged).await;
+    let leases = async |pool: &str| {
+        cluster.leases(v1::ListLeasesRequest { pool: pool.into(), ..Default::default() }).await
+    };
+    let [lease] = &leases("pool").await[..] else { panic!("one lease") };
+    for part in ["pool#0", "pool#1", "pool#2", "pool#3"] {
+        assert_eq!(leases(part).await.len(), usize::from(lease.pool_name == part), "{part}");
+    }
+    let mut admin = cluster.admin_at(&cluster.leader().await);
+    let of = |pool: &str| v1::ListRangesRequest { stale: false, pool: pool.into() };
+    let ranges = admin.list_ranges(of("pool")).await.unwrap().into_inner().ranges;
+    assert!(ranges.iter().any(|range| range.pool == lease.pool_name), "{ranges:?}");
+    assert_eq!(admin.list_ranges(of("poo")).await.unwrap_err().code(), tonic::Code::NotFound);
+    cluster.stop().await;
+}

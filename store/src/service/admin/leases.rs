@@ -43,7 +43,7 @@ impl Filter {
         let pool = match request.pool.as_str() {
             "" => None,
             // By name, so that older generations of the pool are listed too.
-            name if machine.network().is_some_and(|n| n.pools.iter().any(|p| p.name == name)) => {
+            name if machine.pool_views().any(|pool| view::is_meant(&pool.name, name)) => {
                 Some(name.to_owned())
             }
             name => return Err(words::unknown_pool(machine.network(), name)),
@@ -67,7 +67,10 @@ impl Filter {
         self.link.is_none_or(|link| lease.binding.link == link)
             && self.state.is_none_or(|state| lease.state == state)
             && self.duid.as_ref().is_none_or(|duid| is_of(&lease.binding.duid, duid))
-            && self.pool.as_ref().is_none_or(|p| machine.pool(lease.pool).is_some_and(|pool| pool.name == *p))
+            && self
+                .pool
+                .as_ref()
+                .is_none_or(|p| machine.pool(lease.pool).is_some_and(|pool| view::is_meant(&pool.name, p)))
     }
 }
 

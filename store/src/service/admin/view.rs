@@ -112,15 +112,21 @@ fn millis(span: Duration) -> u64 {
     u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// Whether an operator who writes `wanted` means the pool of this name. Under `[auto]`, `lan` means `lan#0` and all other
+/// parts.
+pub(super) fn is_meant(name: &str, wanted: &str) -> bool {
+    name.strip_prefix(wanted).is_some_and(|rest| rest.is_empty() || rest.starts_with('#'))
+}
+
 /// Whether any generation of a pool has that name. Retired ones count while something of them is left.
 pub(super) fn has_pool(replica: &Replica, name: &str) -> bool {
-    replica.machine.pool_views().any(|pool| pool.name == name)
+    replica.machine.pool_views().any(|pool| is_meant(&pool.name, name))
 }
 
 /// A range. None if its pool is not the wanted one, or was forgotten meanwhile. An empty `wanted` means all pools.
 pub(super) fn range(replica: &Replica, range: &RangeView, wanted: &str) -> Option<v1::RangeInfo> {
     let pool = replica.machine.pool(range.range.pool)?;
-    if !wanted.is_empty() && pool.name != wanted {
+    if !wanted.is_empty() && !is_meant(&pool.name, wanted) {
         return None;
     }
     let (first, last) = pool.geometry.slots_of(range.range.slice)?;
