@@ -14,6 +14,8 @@ pub(super) struct Liveness {
     lost_after: Duration,
     judged: BTreeMap<FrontendId, LifeJudgement>,
     flipped: bool,
+    /// When the last heartbeat of any frontend came. `None` once all have been given more time.
+    last_heartbeat: Option<LocalTime>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -25,7 +27,7 @@ struct LifeJudgement {
 
 impl Liveness {
     pub(super) fn new(lost_after: Duration) -> Self {
-        Self { lost_after, judged: BTreeMap::new(), flipped: false }
+        Self { lost_after, judged: BTreeMap::new(), flipped: false, last_heartbeat: None }
     }
 
     /// A new leader has heard nobody yet. It presumes that all these frontends are live until they have had time to
@@ -40,6 +42,12 @@ impl Liveness {
     pub(super) fn clear(&mut self) {
         self.judged.clear();
         self.flipped = false;
+        self.last_heartbeat = None;
+    }
+
+    /// A heartbeat came, so this node is not cut off from all frontends.
+    pub(super) fn note_heartbeat(&mut self, now: LocalTime) {
+        self.last_heartbeat = Some(now);
     }
 
     /// Adds a frontend that has not been heard yet, and so is not live.
@@ -86,11 +94,29 @@ impl Liveness {
 
     /// Calls every frontend lost that was silent for too long.
     pub(super) fn turn(&mut self, now: LocalTime) {
+        self.excuse_common_silence(now);
         for judgement in self.judged.values_mut() {
             if judgement.live && judgement.until <= now {
                 judgement.live = false;
                 self.flipped = true;
             }
+        }
+    }
+
+    /// If several frontends fall silent together, this node itself may be cut off. Its word would reach them when the
+    /// cut ends, and each would answer for a partner that served all along. So they get their time once more: by then
+    /// they have left this node.
+    fn excuse_common_silence(&mut self, now: LocalTime) {
+        let hears_nobody = self.last_heartbeat.is_some_and(|at| now >= at + self.lost_after / 2);
+        if !hears_nobody
+            || self.next_deadline().is_none_or(|deadline| now < deadline)
+            || self.judged.values().filter(|judgement| judgement.live).count() < 2
+        {
+            return;
+        }
+        self.last_heartbeat = None;
+        for judgement in self.judged.values_mut() {
+            judgement.until = judgement.until.max(now + self.lost_after);
         }
     }
 

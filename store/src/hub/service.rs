@@ -33,6 +33,7 @@ impl Hub {
         heartbeat: Heartbeat,
         machine: &Machine,
     ) {
+        self.liveness.note_heartbeat(now);
         if let Some(session) = machine.session(heartbeat.epoch).filter(|s| s.current && !s.closed) {
             if heartbeat.serving {
                 self.liveness.heard(frontend, now);

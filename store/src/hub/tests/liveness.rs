@@ -28,6 +28,30 @@ fn a_silent_frontend_is_lost_after_a_second_and_back_with_its_next_word() {
     assert_eq!(w.hub.heartbeat_of(a).unwrap().dirty_leases, 3);
 }
 
+/// The leader itself may be cut off. Each partner would read its word when the cut ends, and give second leases.
+#[test]
+fn partners_that_fall_silent_together_are_lost_a_second_later() {
+    for is_back in [true, false] {
+        let mut w = World::new();
+        let (a, b) = (w.open(id(1), "fe-a"), w.open(id(2), "fe-b"));
+        w.heartbeat(id(2), b);
+        w.pass(MS(30));
+        w.heartbeat(id(1), a);
+        w.take(id(1));
+        for _ in 0..16 {
+            w.pass(MS(100));
+        }
+        assert_eq!(liveness_of(&w.take(id(1)), "fe-b"), []);
+        if is_back {
+            w.heartbeat(id(1), a);
+            w.pass(MS(200));
+            w.heartbeat(id(2), b);
+        }
+        w.pass(MS(500));
+        assert_eq!((is_live(&w, "fe-a"), is_live(&w, "fe-b")), (is_back, is_back));
+    }
+}
+
 #[test]
 fn a_broken_connection_flips_at_once() {
     let mut w = World::new();
@@ -61,8 +85,8 @@ fn a_frontend_that_looks_for_a_leader_with_a_majority_is_expected_back() {
     assert_eq!(liveness_of(&w.take(id(1)), "fe-b"), [false; 0]);
     w.batch(id(3), b, 1, |_| {});
     w.disconnect(id(3));
-    for _ in 0..9 {
-        w.pass(MS(500));
+    for _ in 0..21 {
+        w.pass(MS(200));
         w.heartbeat(id(1), a);
     }
     assert_eq!(liveness_of(&w.take(id(1)), "fe-b"), [false], "not for ever");
