@@ -199,7 +199,7 @@ impl Engine {
         self.leases.apply(now, message, &mut news);
         self.note_reach(now);
         if news.iter().any(|item| self.gives_clients_back(item)) {
-            self.leases.catch_up(now);
+            self.leases.take_clients_back(now);
         }
         for item in &news {
             match item {

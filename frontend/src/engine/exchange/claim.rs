@@ -15,7 +15,7 @@ use super::link::Location;
 use super::parked::{Parking, Waiting};
 use super::pools::{LinkAt, RelationshipAt, Topology};
 use super::traced;
-use super::turn::{Answer, OfferedBy, Speaker, Turn, choose_server, decide};
+use super::turn::{Answer, Speaker, Turn, choose_server, decide};
 use crate::codec::{ClientMessage, Discard, IaKind, MessageKind};
 use crate::engine::leases::{IaRef, Service};
 use crate::engine::{Cause, Packet, ReplySink};
@@ -141,7 +141,7 @@ impl<S: ReplySink> Desk<'_, S> {
                     }
                 }
                 claimed.went_unanswered = came_again(&turn, &claimed, message);
-                if let Some(cause) = claimed.cause.filter(|cause| is_in_doubt(&turn, *cause, message))
+                if let Some(cause) = claimed.cause.filter(|cause| self.is_in_doubt(&turn, *cause, message))
                     && apart_since.is_none()
                     && self.may_get_two_leases(at, message)
                 {
@@ -276,18 +276,6 @@ impl<S: ReplySink> Desk<'_, S> {
             }
         }
         any.then(|| hash.finish())
-    }
-}
-
-/// Whether the partner may answer a message too, which this frontend answers for this cause.
-fn is_in_doubt(turn: &Turn<'_>, cause: Cause, message: &ClientMessage<'_>) -> bool {
-    match cause {
-        Cause::Elapsed | Cause::SeenAgain => true,
-        // The partner made the offer a moment ago, and may not have read yet that it is to be silent.
-        Cause::PartnerLinkDown | Cause::RelayUnheard => {
-            message.kind == MessageKind::Request && turn.offered == Some(OfferedBy::Partner)
-        }
-        _ => false,
     }
 }
 

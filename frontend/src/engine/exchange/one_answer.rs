@@ -7,7 +7,7 @@ use super::claim::{Claimed, LinkAndServer};
 use super::context::{named, names};
 use super::desk::Desk;
 use super::parked::Waiting;
-use super::turn::OfferedBy;
+use super::turn::{OfferedBy, Turn};
 use crate::codec::{ClientMessage, MessageKind};
 use crate::engine::leases::{IaRef, Owner};
 use crate::engine::{Cause, Packet, ReplySink};
@@ -106,6 +106,22 @@ impl<S: ReplySink> Desk<'_, S> {
     fn may_offer_again(&self, ia: IaRef<'_>, prefix: Prefix) -> bool {
         self.leases.has_record_of(ia, prefix)
             && (self.leases.is_connected() || !self.leases.has_ended(ia, prefix))
+    }
+
+    /// Whether the partner may answer a message too, which this frontend answers for this cause.
+    #[inline]
+    pub(super) fn is_in_doubt(&self, turn: &Turn<'_>, cause: Cause, message: &ClientMessage<'_>) -> bool {
+        // With a late message the partner waits for a sign. Were both to wait, both would answer.
+        let is_early = turn.elapsed_ms <= turn.relationship.takeover_after_ms && !turn.seen_again;
+        match cause {
+            Cause::Elapsed | Cause::SeenAgain => true,
+            // The partner made the offer a moment ago, and may not have read yet that it is to be silent.
+            Cause::PartnerLinkDown | Cause::RelayUnheard => {
+                is_early && message.kind == MessageKind::Request && turn.offered == Some(OfferedBy::Partner)
+            }
+            Cause::Bucket | Cause::RangeOwner => is_early && self.leases.is_taking_back(self.now),
+            _ => false,
+        }
     }
 
     /// Whether the client may get a second lease for an IA if both partners answer: it has none on record, and the

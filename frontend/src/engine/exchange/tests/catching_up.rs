@@ -45,8 +45,22 @@ fn a_request_that_the_partner_answered_just_before_the_clients_came_back_gets_no
         lab.commit();
         assert!(lab.send(request()).is_none());
         assert!(lab.liveness("fe-a", true).is_empty());
-        gets_the_partners_lease(lab);
+        // The partner's commit may come after this frontend's own.
+        assert!(lab.commit().is_empty() && lab.wait(40).is_empty());
+        lab.lease(PARTNERS, DUID, 1, LeaseState::Active);
+        assert!(lab.wait(2000).is_empty());
+        assert_eq!(lab.send(request()).expect("a Reply to the next copy").na().one(), prefix(PARTNERS));
     }
+}
+
+#[test]
+fn a_request_that_comes_with_the_clients_is_answered_if_the_partner_gives_no_sign() {
+    let mut lab = Lab::new();
+    lab.service("fe-a", false, &[], None);
+    lab.commit();
+    lab.liveness("fe-a", true);
+    assert!(lab.send(request()).is_none() && lab.commit().is_empty());
+    assert_eq!(lab.wait(200)[0].na().one(), prefix(OWN));
 }
 
 #[test]

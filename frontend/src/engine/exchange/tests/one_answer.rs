@@ -48,6 +48,17 @@ fn fo_206_an_offer_of_a_partner_whose_link_was_just_called_down_waits_for_a_sign
 }
 
 #[test]
+fn fo_206_only_one_partner_waits_with_a_late_request_for_a_link_that_is_called_down() {
+    let answers_at_once = |frontend: &str| {
+        let mut lab = Lab::with(frontend, network());
+        lab.range(ADDRESSES, 8, Some("fe-a"), false);
+        lab.service("fe-a", true, &[LAN], None);
+        lab.send(request().elapsed_ms(1500)).is_some()
+    };
+    assert_eq!((answers_at_once("fe-a"), answers_at_once("fe-b")), (false, true));
+}
+
+#[test]
 fn news_of_the_partner_does_not_prolong_the_wait_for_a_sign() {
     let mut lab = Lab::with("fe-b", network());
     lab.range(ADDRESSES, 8, Some("fe-a"), false);

@@ -22,16 +22,31 @@ pub(super) struct CatchingUp {
     until: LocalTime,
     /// Since when the process has read nothing of its partner, if it stood still.
     stood_still_since: Option<LocalTime>,
+    /// The store has just given this frontend its clients back, which the partner may not have read yet.
+    is_taking_back: bool,
 }
 
 impl Leases {
     /// Begins to catch up, if the store is in reach.
-    pub(in crate::engine) fn catch_up(&mut self, now: LocalTime) {
+    pub(super) fn catch_up(&mut self, now: LocalTime) {
         if self.connection.is_welcomed() {
             let (batch, until) = (self.session.next_sequence(), now + CATCH_UP_WITHIN);
             let stood_still_since = self.stood_still_since(now);
-            self.session.catching_up = Some(CatchingUp { batch, until, stood_still_since });
+            self.session.catching_up =
+                Some(CatchingUp { batch, until, stood_still_since, is_taking_back: false });
         }
+    }
+
+    /// Begins to catch up because the store gives this frontend clients that its partner has served.
+    pub(in crate::engine) fn take_clients_back(&mut self, now: LocalTime) {
+        self.catch_up(now);
+        if let Some(wait) = &mut self.session.catching_up {
+            wait.is_taking_back = true;
+        }
+    }
+
+    pub(in crate::engine) fn is_taking_back(&self, now: LocalTime) -> bool {
+        self.session.catching_up.is_some_and(|wait| wait.is_taking_back && now < wait.until)
     }
 
     /// Begins to catch up if this process has not run for so long that its partner may have taken over.
