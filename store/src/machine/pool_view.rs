@@ -91,6 +91,11 @@ impl Machine {
         shares.into_values().collect()
     }
 
+    /// The names of all pool generations.
+    pub fn pool_names(&self) -> impl Iterator<Item = &str> {
+        self.pools.values().map(|state| state.pool.name.as_str())
+    }
+
     /// All pool generations, by number.
     pub fn pool_views(&self) -> impl Iterator<Item = PoolView> {
         self.pools.values().map(|p| self.pool_view(p))

@@ -99,7 +99,7 @@ impl Admin for AdminService {
         let (found, listed) = {
             let replica = lock(&self.replica);
             (
-                wanted.is_empty() || view::has_pool(&replica, wanted),
+                wanted.is_empty() || view::has_pool(&replica.machine, wanted),
                 replica.machine.ranges().collect::<Vec<_>>(),
             )
         };

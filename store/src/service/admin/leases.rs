@@ -43,9 +43,7 @@ impl Filter {
         let pool = match request.pool.as_str() {
             "" => None,
             // By name, so that older generations of the pool are listed too.
-            name if machine.pool_views().any(|pool| view::is_meant(&pool.name, name)) => {
-                Some(name.to_owned())
-            }
+            name if view::has_pool(machine, name) => Some(name.to_owned()),
             name => return Err(words::unknown_pool(machine.network(), name)),
         };
         let duid = match request.duid.as_slice() {

@@ -1,7 +1,7 @@
 //! What administrators are shown: turns data of the machine, the hub and Raft into the messages of `admin.proto`.
 
 use super::super::replica::Replica;
-use crate::machine::{RangeStatus, RangeView, SessionView};
+use crate::machine::{Machine, RangeStatus, RangeView, SessionView};
 use crate::raft::{MemberMetrics, NodeMetrics, NodeRole};
 use leasehold_proto::lease::Lease;
 use leasehold_proto::v1;
@@ -119,8 +119,8 @@ pub(super) fn is_meant(name: &str, wanted: &str) -> bool {
 }
 
 /// Whether any generation of a pool has that name. Retired ones count while something of them is left.
-pub(super) fn has_pool(replica: &Replica, name: &str) -> bool {
-    replica.machine.pool_views().any(|pool| is_meant(&pool.name, name))
+pub(super) fn has_pool(machine: &Machine, wanted: &str) -> bool {
+    machine.pool_names().any(|name| is_meant(name, wanted))
 }
 
 /// A range. None if its pool is not the wanted one, or was forgotten meanwhile. An empty `wanted` means all pools.
