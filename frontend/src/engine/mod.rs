@@ -199,7 +199,10 @@ impl Engine {
         self.leases.apply(now, message, &mut news);
         self.note_reach(now);
         if news.iter().any(|item| self.gives_clients_back(item)) {
-            self.leases.take_clients_back(now);
+            let was_lost = news
+                .iter()
+                .any(|item| matches!(item, News::Liveness { .. }) && self.gives_clients_back(item));
+            self.leases.take_clients_back(now, was_lost);
         }
         for item in &news {
             match item {

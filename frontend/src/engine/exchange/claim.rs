@@ -141,12 +141,14 @@ impl<S: ReplySink> Desk<'_, S> {
                     }
                 }
                 claimed.went_unanswered = came_again(&turn, &claimed, message);
-                if let Some(cause) = claimed.cause.filter(|cause| self.is_in_doubt(&turn, *cause, message))
+                let waits_for_sign = matches!(occasion, Occasion::JudgedAnew { waits_for_sign: true, .. });
+                if let Some(cause) = claimed.cause
+                    && (waits_for_sign || self.is_in_doubt(&turn, cause, message))
                     && apart_since.is_none()
                     && self.may_get_two_leases(at, message)
                 {
                     let waits_on = is_left && matches!(cause, Cause::Elapsed | Cause::SeenAgain)
-                        || matches!(occasion, Occasion::JudgedAnew { waits_for_sign: true, .. })
+                        || waits_for_sign
                         || matches!(self.exchange.parked.find(claimed.key), Some((_, Waiting::Sign { .. })));
                     if waits_on || self.wait_for_sign(&claimed, cause, (message, packet)) {
                         return Ok(None);

@@ -119,7 +119,7 @@ impl<S: ReplySink> Desk<'_, S> {
             Cause::PartnerLinkDown | Cause::RelayUnheard => {
                 is_early && message.kind == MessageKind::Request && turn.offered == Some(OfferedBy::Partner)
             }
-            Cause::Bucket | Cause::RangeOwner => is_early && self.leases.is_taking_back(self.now),
+            Cause::Bucket | Cause::RangeOwner => is_early && self.leases.was_just_lost(self.now),
             _ => false,
         }
     }

@@ -38,19 +38,28 @@ fn a_request_that_waited_while_the_process_stood_still_gets_no_second_lease() {
 }
 
 #[test]
-fn a_request_that_the_partner_answered_just_before_the_clients_came_back_gets_no_second_lease() {
-    for (live, links_down) in [(false, &[][..]), (true, &[LAN])] {
-        let mut lab = Lab::new();
-        lab.service("fe-a", live, links_down, None);
-        lab.commit();
-        assert!(lab.send(request()).is_none());
-        assert!(lab.liveness("fe-a", true).is_empty());
-        // The partner's commit may come after this frontend's own.
-        assert!(lab.commit().is_empty() && lab.wait(40).is_empty());
-        lab.lease(PARTNERS, DUID, 1, LeaseState::Active);
-        assert!(lab.wait(2000).is_empty());
-        assert_eq!(lab.send(request()).expect("a Reply to the next copy").na().one(), prefix(PARTNERS));
-    }
+fn a_request_that_the_partner_answered_just_before_the_link_came_back_gets_no_second_lease() {
+    let mut lab = Lab::new();
+    lab.service("fe-a", true, &[LAN], None);
+    lab.commit();
+    assert!(lab.send(request()).is_none());
+    assert!(lab.liveness("fe-a", true).is_empty());
+    gets_the_partners_lease(lab);
+}
+
+#[test]
+fn a_request_that_the_partner_answered_just_before_this_frontend_came_back_gets_no_second_lease() {
+    let mut lab = Lab::new();
+    lab.liveness("fe-a", false);
+    lab.commit();
+    assert!(lab.send(request()).is_none());
+    assert!(lab.liveness("fe-a", true).is_empty());
+    // The partner's commit may come after this frontend's own, and after other news.
+    assert!(lab.commit().is_empty() && lab.wait(40).is_empty());
+    assert!(lab.service("fe-b", true, &[], Some(&[])).is_empty());
+    lab.lease(PARTNERS, DUID, 1, LeaseState::Active);
+    assert!(lab.wait(2000).is_empty());
+    assert_eq!(lab.send(request()).expect("a Reply to the next copy").na().one(), prefix(PARTNERS));
 }
 
 #[test]

@@ -59,6 +59,16 @@ fn fo_206_only_one_partner_waits_with_a_late_request_for_a_link_that_is_called_d
 }
 
 #[test]
+fn a_late_request_waits_on_for_its_sign_when_the_partners_link_is_called_down() {
+    let mut lab = Lab::with("fe-b", network());
+    lab.range(ADDRESSES, 8, Some("fe-a"), false);
+    assert!(lab.send(request().elapsed_ms(1500)).is_none());
+    assert!(lab.service("fe-a", true, &[LAN], None).is_empty());
+    lab.lease(OFFERED, DUID, 1, LeaseState::Active);
+    assert!(lab.wait(2000).is_empty());
+}
+
+#[test]
 fn news_of_the_partner_does_not_prolong_the_wait_for_a_sign() {
     let mut lab = Lab::with("fe-b", network());
     lab.range(ADDRESSES, 8, Some("fe-a"), false);

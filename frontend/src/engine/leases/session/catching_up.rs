@@ -22,8 +22,8 @@ pub(super) struct CatchingUp {
     until: LocalTime,
     /// Since when the process has read nothing of its partner, if it stood still.
     stood_still_since: Option<LocalTime>,
-    /// The store has just given this frontend its clients back, which the partner may not have read yet.
-    is_taking_back: bool,
+    /// The store has just called this frontend live again, which the partner may not have read yet.
+    was_lost: bool,
 }
 
 impl Leases {
@@ -32,21 +32,21 @@ impl Leases {
         if self.connection.is_welcomed() {
             let (batch, until) = (self.session.next_sequence(), now + CATCH_UP_WITHIN);
             let stood_still_since = self.stood_still_since(now);
-            self.session.catching_up =
-                Some(CatchingUp { batch, until, stood_still_since, is_taking_back: false });
+            self.session.catching_up = Some(CatchingUp { batch, until, stood_still_since, was_lost: false });
         }
     }
 
     /// Begins to catch up because the store gives this frontend clients that its partner has served.
-    pub(in crate::engine) fn take_clients_back(&mut self, now: LocalTime) {
+    pub(in crate::engine) fn take_clients_back(&mut self, now: LocalTime, was_lost: bool) {
         self.catch_up(now);
         if let Some(wait) = &mut self.session.catching_up {
-            wait.is_taking_back = true;
+            wait.was_lost = was_lost;
         }
     }
 
-    pub(in crate::engine) fn is_taking_back(&self, now: LocalTime) -> bool {
-        self.session.catching_up.is_some_and(|wait| wait.is_taking_back && now < wait.until)
+    /// Whether the partner may still take this frontend for lost, and answer for it at once.
+    pub(in crate::engine) fn was_just_lost(&self, now: LocalTime) -> bool {
+        self.session.catching_up.is_some_and(|wait| wait.was_lost && now < wait.until)
     }
 
     /// Begins to catch up if this process has not run for so long that its partner may have taken over.
