@@ -5,6 +5,7 @@ use leasehold_proto::session::{Heartbeat, Inquiry, Liveness};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::words::{Epoch, FrontendId, LogIndex, Prefix, RangeId, UpdateSeq};
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 /// What a proposed command does.
 #[derive(Debug, Clone, Copy)]
@@ -30,9 +31,45 @@ pub(super) struct Connection {
     pub(super) stream: Option<Stream>,
     /// Commands proposed whose outcome is not known.
     pub(super) unanswered: usize,
+    /// While there are any: since when no outcome has come.
+    pub(super) waits_since: LocalTime,
+    /// An outcome came so late that the frontend may have given up before it read it. This holds until this moment.
+    pub(super) may_give_up_until: LocalTime,
     /// The session's inquiries about leases without a record. Each stands with the last command that was proposed
     /// before it. An inquiry is judged only after a later command of this connection is committed.
     pub(super) inquiries: VecDeque<(Token, Inquiry)>,
+}
+
+/// If a frontend has had no outcome for this long and disconnects, it is taken to look for another leader. Frontends do
+/// that after 5 s without a commit, as happens without a majority, and come back here if there is no other leader.
+const COMMITS_NOTHING: Duration = Duration::from_secs(4);
+/// How long an outcome and the end of the connection may take to cross each other.
+const CROSS_WITHIN: Duration = Duration::from_millis(500);
+
+impl Connection {
+    pub(super) fn note_proposal(&mut self, now: LocalTime) {
+        if self.unanswered == 0 {
+            self.waits_since = now;
+        }
+        self.unanswered += 1;
+    }
+
+    pub(super) fn note_outcome(&mut self, now: LocalTime) {
+        if self.has_waited_long(now) {
+            self.may_give_up_until = now + CROSS_WITHIN;
+        }
+        self.waits_since = now;
+        self.unanswered = self.unanswered.saturating_sub(1);
+    }
+
+    /// Whether the end of this connection means that the frontend looks for another leader.
+    pub(super) fn looks_elsewhere(&self, now: LocalTime) -> bool {
+        self.has_waited_long(now) || now < self.may_give_up_until
+    }
+
+    fn has_waited_long(&self, now: LocalTime) -> bool {
+        self.unanswered > 0 && now >= self.waits_since + COMMITS_NOTHING
+    }
 }
 
 /// The stream of a session that was welcomed.

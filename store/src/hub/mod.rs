@@ -126,17 +126,12 @@ pub struct Hub {
     links: Links,
     relays: Relays,
     traces: Traces,
-    /// When an entry was last applied.
-    applied_at: LocalTime,
     /// How often a judgement of liveness or of links changed.
     judgements: u64,
     out: Vec<HubOutput>,
 }
 
-/// If nothing was applied for this long, a frontend that disconnects is taken to look for another leader. Frontends do
-/// that after 5 s without a commit, as happens without a majority, and come back here if there is no other leader.
-const COMMITS_NOTHING: Duration = Duration::from_secs(4);
-/// How long a frontend that left for that reason counts as live without a connection. It first tries nodes that do not
+/// How long a frontend that looks for another leader counts as live without a connection. It first tries nodes that do not
 /// answer.
 const BACK_WITHIN: Duration = Duration::from_secs(4);
 
@@ -160,7 +155,6 @@ impl Hub {
             links: Links::new(settings.links),
             relays: Relays::default(),
             traces: Traces::default(),
-            applied_at: LocalTime::ZERO,
             judgements: 0,
             out: Vec::new(),
         }
@@ -232,7 +226,7 @@ impl Hub {
     /// The connection was lost. The hub did not close it.
     pub fn disconnected(&mut self, now: LocalTime, id: ConnectionId) {
         let Some(connection) = self.remove(id) else { return };
-        let looks_elsewhere = connection.unanswered > 0 && now >= self.applied_at + COMMITS_NOTHING;
+        let looks_elsewhere = connection.looks_elsewhere(now);
         if let Some(stream) = connection.stream
             && !self.has_newer(&connection.frontend, stream.epoch)
         {
@@ -247,7 +241,6 @@ impl Hub {
 
     /// Takes an entry that this node applied, whether it leads or not. Must be called for each entry, in order.
     pub fn applied(&mut self, now: LocalTime, index: LogIndex, applied: &Applied, machine: &Machine) {
-        self.applied_at = now;
         let events: Arc<[Event]> = applied.events.iter().cloned().collect();
         self.history.push(index, &events, self.network.as_ref());
         let joined = self.note_network(index, &events, machine);
@@ -286,7 +279,7 @@ impl Hub {
     ) {
         let Some((id, proposal)) = self.tokens.remove(&token) else { return };
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        connection.unanswered = connection.unanswered.saturating_sub(1);
+        connection.note_outcome(now);
         match (proposal, outcome) {
             (_, Err(())) => self.close(id),
             (Proposal::Open, Ok(Outcome::SessionOpened(epoch))) => {

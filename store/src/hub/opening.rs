@@ -27,6 +27,8 @@ impl Hub {
             knows_hosts: hello.knows_hosts,
             stream: None,
             unanswered: 0,
+            waits_since: now,
+            may_give_up_until: now,
             inquiries,
         };
         self.connections.insert(id, connection);
@@ -34,7 +36,7 @@ impl Hub {
             return;
         }
         if hello.resume_epoch.is_none() {
-            self.propose(id, Proposal::Open, Command::OpenSession { frontend, host: hello.host });
+            self.propose(now, id, Proposal::Open, Command::OpenSession { frontend, host: hello.host });
             return;
         }
         if hello.resume_epoch.incarnation() < machine.newest_epoch().incarnation() {
@@ -83,12 +85,12 @@ impl Hub {
             && self.joined.get(&hello.frontend).is_none_or(|since| *since <= hello.resume_index)
     }
 
-    pub(super) fn propose(&mut self, id: ConnectionId, proposal: Proposal, command: Command) {
+    pub(super) fn propose(&mut self, now: LocalTime, id: ConnectionId, proposal: Proposal, command: Command) {
         self.last_token += 1;
         let token = Token(self.last_token);
         self.tokens.insert(token, (id, proposal));
         if let Some(connection) = self.connections.get_mut(&id) {
-            connection.unanswered += 1;
+            connection.note_proposal(now);
         }
         self.out.push(HubOutput::Propose { token, command });
     }
@@ -233,7 +235,7 @@ impl Hub {
         match message {
             ToStore::Batch(batch) if batch.epoch == epoch => {
                 let proposal = Proposal::Batch { closing: batch.closing };
-                self.propose(id, proposal, Command::Session(batch));
+                self.propose(now, id, proposal, Command::Session(batch));
             }
             // The frontend has left the configuration, has acknowledged this, and has nothing left to tell.
             ToStore::Heartbeat(_) if !machine.admits(&frontend, epoch) => {

@@ -84,12 +84,38 @@ fn a_frontend_that_looks_for_a_leader_with_a_majority_is_expected_back() {
     w.pass(MS(400));
     assert_eq!(liveness_of(&w.take(id(1)), "fe-b"), [false; 0]);
     w.batch(id(3), b, 1, |_| {});
+    for _ in 0..25 {
+        w.heartbeat(id(1), a);
+        w.heartbeat(id(3), b);
+        w.pass(MS(200));
+    }
     w.disconnect(id(3));
+    assert!(is_live(&w, "fe-b"));
     for _ in 0..21 {
         w.pass(MS(200));
         w.heartbeat(id(1), a);
     }
     assert_eq!(liveness_of(&w.take(id(1)), "fe-b"), [false], "not for ever");
+}
+
+#[test]
+fn a_frontend_that_gives_up_just_as_the_majority_is_back_is_expected_back_too() {
+    // Without a long wait, or well after it, the end of a connection is a crash.
+    for (waited_ms, leaves_after_ms, is_expected) in [(5000, 50, true), (5000, 600, false), (1000, 50, false)]
+    {
+        let mut w = World::new();
+        let (a, b) = (w.open(id(1), "fe-a"), w.open(id(2), "fe-b"));
+        w.batch(id(2), b, 1, |_| {});
+        for _ in 0..waited_ms / 200 {
+            w.pass(MS(200));
+            w.heartbeat(id(1), a);
+            w.heartbeat(id(2), b);
+        }
+        w.commit();
+        w.pass(MS(leaves_after_ms));
+        w.disconnect(id(2));
+        assert_eq!(is_live(&w, "fe-b"), is_expected, "{waited_ms} {leaves_after_ms}");
+    }
 }
 
 #[test]
