@@ -121,10 +121,12 @@ async fn r4_a_session_past_its_deadline_is_followed_by_a_new_one() {
     let mut store = Script::start().await;
     let running = start(&store.address);
     until_serving(&running).await;
-    store.extends.store(false, Ordering::SeqCst);
-    // The store is told of a lease, and its answer does not extend the session.
     let client = Client::of(running.local_addr(), 1).await;
-    let _ = client.request(&client.solicit().await).await;
+    let offer = client.solicit().await;
+    // The store is told of a lease, and its answer does not extend the session. The Reply is not awaited: the answer to
+    // another batch may end the session first.
+    store.extends.store(false, Ordering::SeqCst);
+    client.send(msg::REQUEST, Some(&offer)).await;
     let mut hellos = 0;
     let hello = |message: &ToStore| match message {
         ToStore::Hello(hello) => Some(hello.resume_epoch),
