@@ -198,10 +198,9 @@ impl Engine {
         }
         self.leases.apply(now, message, &mut news);
         self.note_reach(now);
-        if news.iter().any(|item| self.gives_clients_back(item)) {
-            let was_lost = news
-                .iter()
-                .any(|item| matches!(item, News::Liveness { .. }) && self.gives_clients_back(item));
+        let mut given_back = news.iter().filter(|item| self.gives_clients_back(item)).peekable();
+        if given_back.peek().is_some() {
+            let was_lost = given_back.any(|item| matches!(item, News::Liveness { .. }));
             self.leases.take_clients_back(now, was_lost);
         }
         for item in &news {

@@ -112,7 +112,7 @@ const NAMES_MAX: usize = 8;
 /// A name that does not exist, with a list of those that do. A pool that is cut into shards is listed by its parts.
 pub(super) fn unknown<'n>(kind: &str, name: &str, known: impl Iterator<Item = &'n str>) -> Status {
     let known: BTreeSet<&str> = known.collect();
-    let is_part = |other: &&&str| other.strip_prefix(name).is_some_and(|rest| rest.starts_with('#'));
+    let is_part = |other: &&&str| **other != name && super::view::is_meant(other, name);
     let parts: Vec<&str> = known.iter().filter(is_part).copied().collect();
     if !parts.is_empty() {
         return Status::not_found(format!("`{name}` is in force in parts: name one of {}", listed(&parts)));
