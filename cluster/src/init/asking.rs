@@ -93,7 +93,13 @@ pub(super) fn ask(
             talk.ask_all("Machines for frontends", &first, &(1..=26).collect::<Vec<_>>(), parse_host)?;
     }
     let here = interfaces();
-    let name = |word: &str| Ok(word.to_owned());
+    let name = |word: &str| {
+        if word.contains('/') || word.parse::<Ipv6Addr>().is_ok() {
+            Err(format!("`{word}` is no interface: write its name, as eth0"))
+        } else {
+            Ok(word.to_owned())
+        }
+    };
     if command.interface.is_none() {
         let first = here.first().map_or("none", |(name, _)| name);
         command.interface = talk

@@ -66,11 +66,15 @@ fn wrong_answers_leave_nothing_behind() {
 #[test]
 fn a_person_is_asked_again_after_a_slip() {
     let (mut command, mut asked) = (InitCommand::default(), Vec::new());
-    let answers = "a b\na, b, c\n\neth7\n\n2001:db8::\n2001:db8::/64\n\n2001:db8::53\n";
+    let answers =
+        "a b\na, b, c\n\n2001:db8::/64\neth7\n\n2001:db8::\n2001:db8::/64\n2001:db8:f::/60\n\n2001:db8::53\n";
     asking::ask(&mut command, &mut asked, &mut answers.as_bytes()).unwrap();
     let site = Site::of(&command).unwrap();
     assert_eq!((site.stores.len(), site.frontends.len(), site.dns.len()), (3, 2, 1));
     assert_eq!((site.interface.as_deref(), site.relay_interface), (Some("eth7"), None));
-    assert!(String::from_utf8(asked).unwrap().contains("`2001:db8::` is no IPv6 prefix"));
+    let asked = String::from_utf8(asked).unwrap();
+    for words in ["/64` is no interface", "`2001:db8::` is no IPv6 prefix", "/60 is smaller than one /56"] {
+        assert!(asked.contains(words), "{asked}");
+    }
     assert!(asking::ask(&mut InitCommand::default(), &mut Vec::new(), &mut &b"\n"[..]).is_err());
 }
