@@ -185,6 +185,14 @@ async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Fai
             let request = v1::ListEventsRequest { after: *after, stale };
             let answer = access.call(async |mut store| store.list_events(request).await).await?;
             let (events, now_ms) = (&answer.events, answer.cluster_time_ms);
+            if *after > 0 && events.is_empty() {
+                let request = v1::ListEventsRequest { after: *after - 1, stale };
+                let with_it = access.call(async |mut store| store.list_events(request).await).await?;
+                let hint = format!(
+                    "there is no event {after}: the numbers may have begun anew, as after a restore. `events` without --after shows all"
+                );
+                tell_if(with_it.events.is_empty(), Some(hint));
+            }
             let record = |event: &_| view::event(event, now_ms);
             print_all(command, events, record, |events| table::events(events, now_ms))
         }

@@ -24,15 +24,15 @@ impl Draft {
         let mut head = Vec::new();
         let is_other = match std::fs::metadata(meant) {
             Ok(found) if found.is_file() => {
-                File::open(meant)
-                    .and_then(|file| file.take(MAGIC.len() as u64).read_to_end(&mut head))
-                    .is_ok()
-                    && !MAGIC.starts_with(&head)
+                let read =
+                    File::open(meant).and_then(|file| file.take(MAGIC.len() as u64).read_to_end(&mut head));
+                read.is_err() || !MAGIC.starts_with(&head)
             }
             found => found.is_ok(),
         };
         if is_other {
-            let detail = "this is there already, and is no backup: name another file".to_owned();
+            let detail =
+                "this is there already, and is no backup that can be read: name another file".to_owned();
             return Err(ExportError::Damaged { path: meant.to_owned(), detail });
         }
         Self::begin(meant)
