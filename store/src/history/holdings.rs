@@ -36,8 +36,8 @@ pub(super) struct Holdings {
     during: TimeSpan,
     open: BTreeMap<Key, Holding>,
     ended: Vec<Holding>,
-    /// The addresses and lengths of which an end is on record.
-    seen_to_end: BTreeSet<(Vec<u8>, u32)>,
+    /// The holders of which an end is on record.
+    seen_to_end: BTreeSet<Key>,
     more: bool,
 }
 
@@ -51,7 +51,11 @@ impl Holdings {
         let kind = change.kind();
         let Some(holder) = change.holder else { return };
         let key = key(&holder);
-        let prefix = (key.0.clone(), key.1);
+        // Fixed leases and registrations do not show whether they come from a backup.
+        let may_be_of_backup = change.is_inherited || holder.pool.is_empty();
+        let is_stale = may_be_of_backup
+            && change.frontend.is_empty()
+            && matches!(kind, ChangeKind::Renewed | ChangeKind::Expired);
         let begins = matches!(kind, ChangeKind::Leased | ChangeKind::Registered);
         let mut new = Holding {
             holder: None,
@@ -65,6 +69,10 @@ impl Holdings {
                 self.end(old, "expired");
                 Holding { holder: Some(holder), ..new }
             }
+            // The history may know of a renewal or a move that the backup lacks.
+            Some(old) if is_stale => {
+                Holding { until_unix_ms: new.until_unix_ms.max(old.until_unix_ms), ..old }
+            }
             Some(old) if old.holder.as_ref().and_then(line) != line(&holder) => {
                 new.from_unix_ms = change.at_unix_ms.min(new.until_unix_ms);
                 self.end(Holding { until_unix_ms: new.from_unix_ms, ..old }, "moved");
@@ -72,7 +80,7 @@ impl Holdings {
             }
             Some(old) => Holding { until_unix_ms: new.until_unix_ms, ..old },
             // A backup has brought back a lease that ended after it was made. It counts only if its client shows up.
-            None if !begins && change.is_inherited && self.seen_to_end.contains(&prefix) => {
+            None if !begins && may_be_of_backup && self.has_ended(&key, change.is_inherited) => {
                 if change.frontend.is_empty() {
                     return;
                 }
@@ -81,7 +89,7 @@ impl Holdings {
             None => Holding { holder: Some(holder), ..new },
         };
         if !begins && kind != ChangeKind::Renewed {
-            self.seen_to_end.insert(prefix);
+            self.seen_to_end.insert(key.clone());
         }
         holding.until_unix_ms = holding.until_unix_ms.max(holding.from_unix_ms);
         match kind {
@@ -91,6 +99,12 @@ impl Holdings {
             ChangeKind::Ended => self.end(holding, "ended"),
             _ => drop(self.open.insert(key, holding)),
         }
+    }
+
+    /// Whether an end is on record for this holder, or with `of_anybody` for any holder of its address.
+    fn has_ended(&self, key: &Key, of_anybody: bool) -> bool {
+        let first = self.seen_to_end.range((key.0.clone(), key.1, Vec::new(), i32::MIN, 0)..).next();
+        self.seen_to_end.contains(key) || of_anybody && first.is_some_and(|k| (&k.0, k.1) == (&key.0, key.1))
     }
 
     /// The holdings, oldest first, and whether later ones are left out.

@@ -41,6 +41,8 @@ pub struct ShownChange {
     pub since: Option<String>,
     pub until: Option<String>,
     pub frontend: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub inherited: bool,
 }
 
 impl From<&v1::Holder> for ShownHolder {
@@ -92,6 +94,7 @@ impl From<&v1::Change> for ShownChange {
             since: moment_text(change.since_unix_ms),
             until: moment_text(change.until_unix_ms),
             frontend: some(change.frontend.clone()),
+            inherited: change.is_inherited,
         }
     }
 }

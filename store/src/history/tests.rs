@@ -8,7 +8,9 @@ use std::time::Duration;
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState, RelayData};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::v1::{ChangeKind, TimeSpan};
-use leasehold_proto::words::{BindingKey, Duid, Epoch, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix};
+use leasehold_proto::words::{
+    BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix,
+};
 
 use super::spans::span;
 use super::*;
@@ -72,7 +74,8 @@ fn entry(hour: u64, kind: ChangeKind, client: u8, port: &[u8]) -> AppliedChanges
         born: LogIndex(0),
         extra: Some(through(port)),
     };
-    let changes = vec![Change { kind, held: Held::Lease(Arc::new(lease), None), frontend: None }];
+    let frontend = (kind != Expired).then(|| FrontendId::new("fe-a").unwrap());
+    let changes = vec![Change { kind, held: Held::Lease(Arc::new(lease), None), frontend }];
     let clocks = Clocks { time, unix_ms: BEGIN + hour * HOUR };
     AppliedChanges { position: (1, hour), clocks, network: None, changes }
 }
@@ -178,6 +181,7 @@ fn a_span_in_which_cluster_time_stood_still_is_an_outage_also_after_a_restart() 
     apply(&history, 2, Renewed, 1, b"a");
     history.close();
     let history = open(folder.path(), None);
+    history.loaded((1, 2));
     for hour in [3, 4] {
         let mut late = entry(hour, Renewed, 1, b"a");
         late.clocks.unix_ms += HOUR;
@@ -186,6 +190,14 @@ fn a_span_in_which_cluster_time_stood_still_is_an_outage_also_after_a_restart() 
     history.save();
     assert_eq!(history.outages(&[ALWAYS]), [hours(2, 4)]);
     assert_eq!(history.outages(&[hours(0, 1), hours(5, 9)]), []);
+
+    // The store stood still for an hour of the days that this node missed, not for all of them.
+    history.loaded((1, 89));
+    let mut late = entry(90, Renewed, 1, b"a");
+    late.clocks.unix_ms += 2 * HOUR;
+    history.applied(late);
+    history.save();
+    assert_eq!(history.outages(&[ALWAYS]), [hours(2, 4)]);
 }
 
 #[test]
@@ -198,6 +210,12 @@ fn a_clock_that_was_ahead_hides_no_later_gap() {
     }
     history.save();
     assert_eq!(history.missing(None, BEGIN + 8 * HOUR, true), [hours(2, 7)]);
+
+    let mut ahead = entry(10, Renewed, 1, b"a");
+    ahead.clocks.unix_ms += 9000 * HOUR;
+    history.applied(ahead);
+    apply(&history, 11, Renewed, 1, b"a");
+    assert_eq!(history.outages(&[hours(12, 9000)]), []);
 }
 
 #[test]
@@ -210,11 +228,27 @@ fn a_lease_that_a_backup_brings_back_after_its_end_counts_only_from_its_clients_
     }
     apply(&left, 49, Expired, 1, b"a");
     assert_eq!(ask(&left, &inside(), ALWAYS, 50), ["1 1-2 released"]);
-    let mut renewal = entry(9, Renewed, 1, b"a");
-    renewal.changes[0].frontend = Some(leasehold_proto::words::FrontendId::new("fe-a").unwrap());
-    back.applied(renewal);
-    back.save();
+    apply(&back, 9, Renewed, 1, b"a");
     assert_eq!(ask(&back, &inside(), ALWAYS, 10), ["1 1-2 released", "1 9-57 held"]);
+}
+
+#[test]
+fn a_backup_neither_revives_a_fixed_lease_nor_undoes_a_later_renewal() {
+    let folder = tempfile::tempdir().unwrap();
+    let history = open(folder.path(), None);
+    let of_backup = |client| {
+        let mut old = entry(1, Renewed, client, b"a");
+        old.changes[0].frontend = None;
+        leasehold_proto::v1::Change { is_inherited: false, ..change(&old.changes[0], None, old.clocks) }
+    };
+    apply(&history, 1, Leased, 1, b"a");
+    apply(&history, 2, Released, 1, b"a");
+    apply(&history, 3, Leased, 2, b"b");
+    apply(&history, 9, Renewed, 2, b"b");
+    let present = ((u64::MAX, 0), vec![of_backup(1), of_backup(2)]);
+    let (holdings, _) = history.holdings(&inside(), ALWAYS, present, BEGIN + 10 * HOUR).unwrap();
+    let spans: Vec<_> = holdings.iter().map(|held| span(held.from_unix_ms, held.until_unix_ms)).collect();
+    assert_eq!(spans, [hours(1, 2), hours(3, 57)]);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use leasehold::local::LocalCluster;
 use leasehold_tests::cluster::{binary, configure, lay_out};
 use serde_json::Value;
 
-use crate::site::{STORES, add, ask, lease, until};
+use crate::site::{STORES, add, admin, ask, lease, says, until};
 
 /// All changes that one node has, as lines.
 fn changes_of(cluster: &LocalCluster, node: usize) -> String {
@@ -79,5 +79,39 @@ fn sec_08_every_node_has_every_change_after_crashes_and_after_one_was_replaced()
         let counts = [&one, &two, &three, &file].map(|text| text.lines().collect::<BTreeSet<_>>().len());
         let is_same = one == two && one == three && counts == [2511; 4];
         if is_same { Ok(()) } else { Err(format!("{counts:?} changes")) }
+    });
+}
+
+#[test]
+fn sec_08_an_answer_says_what_it_cannot_vouch_for() {
+    let (mut cluster, _folder) = lay_out(3, &["fe-a", "fe-b"]);
+    STORES.iter().for_each(|name| add(&cluster, name, "[history]\nkeep = \"1d\""));
+    cluster.start_all().unwrap();
+    configure(&mut cluster);
+    let address = lease(&mut cluster, 1, 1).held[0].prefix.to_string();
+    let told = |cluster: &LocalCluster, words: &[&str]| {
+        String::from_utf8_lossy(&admin(cluster, words).stderr).into_owned()
+    };
+
+    says(told(&cluster, &["history", "2001:db8::/32"]), "the first address of the prefix").unwrap();
+
+    let mut misspelt = Command::new(binary());
+    let misspelt = misspelt.env("TZ", "Europe/Berln").args(["admin", "history", "--at", "2026-03-01"]);
+    says(String::from_utf8(misspelt.output().unwrap().stderr).unwrap(), "no time zone").unwrap();
+
+    cluster.kill("store-2").unwrap();
+    cluster.kill("store-3").unwrap();
+    // A shorter time without a majority is no outage.
+    std::thread::sleep(std::time::Duration::from_secs(6));
+    let stale = told(&cluster, &["--stale", "history", &address, "--at", "now"]);
+    says(stale, "store-1 has no history from").unwrap();
+    // The whole gap is told, since the lease may have ended in it.
+    let [always, now] = [&[][..], &["--at", "now"]].map(|when| {
+        ask(&cluster, &[&["--stale", "history", &address], when].concat())["missing"][0]["from"].clone()
+    });
+    assert!(always.is_string() && always == now, "{always} {now}");
+    cluster.start_all().unwrap();
+    until(&mut cluster, "a warning of the outage", |cluster| {
+        says(told(cluster, &["history", &address]), "the store was out of service from")
     });
 }

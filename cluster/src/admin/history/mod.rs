@@ -242,7 +242,7 @@ fn tell_outages(outages: &[TimeSpan]) {
     for outage in outages {
         output::tell(format_args!(
             "warning: the store was out of service {}: what happened then is recorded late or not at all, and the \
-             leases of that time may be shown to end later by as much",
+             leases of that time may be shown to end later than they did",
             span_text(*outage)
         ));
     }

@@ -36,6 +36,12 @@ fn parse_in(text: &str, now: Timestamp, zone: &TimeZone) -> Result<TimeSpan, Str
         };
         zone.to_ambiguous_timestamp(moment).unambiguous().map_err(twice)
     };
+    if let Some(second) = pasted(text) {
+        return Ok(between(
+            second,
+            second.checked_add(SignedDuration::from_secs(1)).map_err(|_| unreadable())?,
+        ));
+    }
     let with_zone = text.replace(" UTC", "Z").replace(" +", "+").replace(" -", "-");
     let time_of_day =
         with_zone.split_once(['T', 't', ' ']).and_then(|(_, time)| time.split(['+', '-', 'Z', 'z']).next());
@@ -58,11 +64,27 @@ fn parse_in(text: &str, now: Timestamp, zone: &TimeZone) -> Result<TimeSpan, Str
                 text.parse::<Date>().and_then(|day| day.to_zoned(zone.clone())).map_err(|_| unreadable())?;
             (day.timestamp(), day.tomorrow().map(|next| next.timestamp()))
         };
+    Ok(between(first, next.map_err(|_| unreadable())?))
+}
+
+/// The forms in which complaints quote a moment: that of mail, that of web servers' logs, and `@` with Unix time.
+fn pasted(text: &str) -> Option<Timestamp> {
+    if let Some(secs) = text.strip_prefix('@') {
+        return Timestamp::from_second(secs.parse().ok()?).ok();
+    }
+    let text = text.trim_start_matches('[').trim_end_matches(']');
+    // Mail allows any name of a zone, and jiff takes one that it does not know for UTC.
+    let zone = text.split(" (").next()?.rsplit(' ').next()?;
+    if !zone.starts_with(['+', '-']) && !["GMT", "UT", "UTC"].contains(&zone) {
+        return None;
+    }
+    let mail = jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(text);
+    mail.or_else(|_| Timestamp::strptime("%d/%b/%Y:%H:%M:%S %z", text)).ok()
+}
+
+fn between(first: Timestamp, next: Timestamp) -> TimeSpan {
     let ms = |moment: Timestamp| u64::try_from(moment.as_millisecond()).unwrap_or(0);
-    Ok(TimeSpan {
-        from_unix_ms: ms(first),
-        until_unix_ms: ms(next.map_err(|_| unreadable())?).saturating_sub(1),
-    })
+    TimeSpan { from_unix_ms: ms(first), until_unix_ms: ms(next).saturating_sub(1) }
 }
 
 /// A time of day in this machine's zone, in a form that [`parse`] reads.
@@ -91,6 +113,11 @@ mod tests {
             "2026-03-01T13:30:00Z",
             "2026-03-01 08:30:00 -0500",
             "2026-03-01 13:30:00 UTC",
+            "Sun, 1 Mar 2026 14:30:00 +0100 (CET)",
+            "Sun, 01 Mar 2026 13:30:00 GMT",
+            "01/Mar/2026:08:30:00 -0500",
+            "[01/Mar/2026:13:30:00 +0000]",
+            "@1772371800",
             "2h",
             "2h ago",
         ] {
@@ -101,9 +128,15 @@ mod tests {
         }
         assert_eq!(read("2026-03-29").map(|(_, length)| length), Ok(23 * 3_600_000));
         assert!(read("2026-10-25 02:30").unwrap_err().contains("there twice"));
-        for text in
-            ["", "yesterday", "01.03.2026", "2026-03-01 25:00", "2026-03-01 14:30 EST", "99999999999d"]
-        {
+        for text in [
+            "",
+            "yesterday",
+            "01.03.2026",
+            "2026-03-01 25:00",
+            "2026-03-01 14:30 EST",
+            "99999999999d",
+            "Sun, 1 Mar 2026 14:30:00 CET",
+        ] {
             assert!(read(text).unwrap_err().contains("is no time"), "{text}");
         }
     }

@@ -217,13 +217,15 @@ impl Known {
         if !is_again {
             // A clock was ahead: what lies beyond this entry is yet to come, and may be missed.
             if at_unix_ms < mark.at_unix_ms {
-                mark.recorded.retain(|span| span.from_unix_ms <= at_unix_ms);
-                mark.recorded
-                    .iter_mut()
-                    .for_each(|span| span.until_unix_ms = span.until_unix_ms.min(at_unix_ms));
+                for spans in [&mut mark.recorded, &mut mark.outages] {
+                    spans.retain(|span| span.from_unix_ms <= at_unix_ms);
+                    spans.iter_mut().for_each(|span| span.until_unix_ms = span.until_unix_ms.min(at_unix_ms));
+                }
             }
             let ran_ms = time_ms.saturating_sub(std::mem::replace(&mut mark.cluster_time_ms, time_ms));
-            if mark.at_unix_ms > 0 && at_unix_ms.saturating_sub(mark.at_unix_ms) >= ran_ms + OUTAGE_MIN_MS {
+            // Where an outage lies among entries that this node has missed, only the other nodes know.
+            let is_next = mark.at_unix_ms > 0 && (self.is_whole || !is_same_log);
+            if is_next && at_unix_ms.saturating_sub(mark.at_unix_ms) >= ran_ms + OUTAGE_MIN_MS {
                 spans::add(&mut mark.outages, span(mark.at_unix_ms, at_unix_ms));
             }
             let last = if self.is_whole && is_same_log { mark.at_unix_ms } else { at_unix_ms };

@@ -12,7 +12,7 @@ use tonic::Status;
 use super::super::clock;
 use super::super::replica::{Replica, lock};
 use super::AdminService;
-use crate::history::spans::span;
+use crate::history::spans::{self, span};
 use crate::history::{self, Clocks, History, Question};
 use crate::machine::{Change, Held};
 use crate::raft::SideRecord;
@@ -37,9 +37,13 @@ impl AdminService {
             let (applied, present) = present(&lock(&replica), &question);
             history.save();
             let now = clock::unix_ms();
-            let missing = history.missing(request.during, now, !request.stale);
+            let [mut missing, mut gaps] =
+                [request.during, None].map(|during| history.missing(during, now, !request.stale));
             let (holdings, more) = history.holdings(&question, during, (applied, present), now)?;
             let held = holdings.iter().map(|holding| span(holding.from_unix_ms, holding.until_unix_ms));
+            // A gap outside the span asked about may hide the end of a holding.
+            gaps.retain(|gap| held.clone().any(|held| spans::touch(held, *gap)));
+            gaps.into_iter().for_each(|gap| spans::add(&mut missing, gap));
             let outages = history.outages(&held.chain(request.during).collect::<Vec<_>>());
             Ok(v1::FindHoldingsAnswer { holdings, more, missing, node, outages })
         })
