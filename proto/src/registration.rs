@@ -4,8 +4,10 @@
 //! nothing, so R1 to R9 do not apply, and duplicate address detection has to find out whether two hosts use one
 //! address.
 
+use crate::lease::LeaseExtra;
 use crate::time::ClusterTime;
 use crate::words::{Duid, Epoch, LinkId, LogIndex};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The longest time that a registration lasts in log entries of format 2. Since format 3 it lasts as long as its client
@@ -23,6 +25,8 @@ pub struct RegistrationUpdate {
     pub duid: Duid,
     /// Until when the client may use the address. [`ClusterTime::ZERO`]: it does not use it any more.
     pub valid_until: ClusterTime,
+    /// The relays through which the client was heard.
+    pub extra: Option<Arc<LeaseExtra>>,
 }
 
 /// A registration in the store.
@@ -42,6 +46,8 @@ pub struct Registration {
     pub epoch: Epoch,
     /// Log index of the last change.
     pub version: LogIndex,
+    /// The relays through which the client was heard last.
+    pub extra: Option<Arc<LeaseExtra>>,
 }
 
 impl Registration {

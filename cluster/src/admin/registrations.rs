@@ -69,7 +69,7 @@ pub(super) fn table(views: &[RegistrationView]) -> String {
             or_dash(view.address.map(|address| address.to_string()).as_ref()),
             view.link.clone(),
             view.duid.clone(),
-            span_words(view.valid_for_ms),
+            if view.valid_until_ms == u64::MAX { "ever".to_owned() } else { span_words(view.valid_for_ms) },
             or_dash(view.frontend.as_ref()),
         ]);
     }

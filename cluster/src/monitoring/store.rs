@@ -3,7 +3,7 @@
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::session::UpdateRefusal;
 use leasehold_store::hub::RelationshipState;
-use leasehold_store::machine::{Counters, PoolView};
+use leasehold_store::machine::Counters;
 use leasehold_store::raft::{NodeMetrics, NodeRole};
 use leasehold_store::service::{ClusterFigures, Running, StoreFigures};
 
@@ -150,15 +150,7 @@ fn cluster(sheet: &mut Sheet, cluster: &ClusterFigures) {
         ["pool"],
         pools().map(|(name, pool)| (name, pool.slots)),
     );
-    let free = |pool: &PoolView| {
-        let used = pool
-            .leases
-            .iter()
-            .filter(|(state, _)| *state != LeaseState::Free)
-            .map(|(_, count)| u128::from(*count));
-        pool.slots.saturating_sub(used.sum())
-    };
-    let open = pools().filter(|(_, pool)| !pool.renew_only).map(|(name, pool)| (name, free(pool)));
+    let open = cluster.free_slots.iter().map(|(name, free)| ([name.as_str()], *free));
     sheet.gauges(
         "pool_free_slots",
         "Those that nobody has, in a pool that takes new clients",

@@ -7,7 +7,7 @@ use crate::v1;
 use crate::words::{BindingKey, Epoch, LogIndex, PoolId};
 use std::sync::Arc;
 
-fn extra_from_wire(
+pub(super) fn extra_from_wire(
     relay: Option<&v1::RelayData>,
     reconfigure: bool,
     name: Option<&v1::NameState>,
@@ -36,7 +36,9 @@ fn relay_source(raw: &v1::RelayData) -> Result<Option<(u128, u16)>, ConvertError
     Ok(Some((address(&raw.source_address, "source_address")?, port)))
 }
 
-fn extra_to_wire(extra: Option<&Arc<LeaseExtra>>) -> (Option<v1::RelayData>, bool, Option<v1::NameState>) {
+pub(super) fn extra_to_wire(
+    extra: Option<&Arc<LeaseExtra>>,
+) -> (Option<v1::RelayData>, bool, Option<v1::NameState>) {
     let Some(extra) = extra else { return (None, false, None) };
     let relay = extra.relay.as_ref().map(|r| v1::RelayData {
         peer_address: r.peer_address.to_be_bytes().to_vec(),

@@ -1,5 +1,6 @@
 //! Conversions of address registrations (RFC 9686), in both directions.
 
+use super::lease::{extra_from_wire, extra_to_wire};
 use super::{ConvertError, address};
 use crate::registration::{Registration, RegistrationUpdate};
 use crate::time::ClusterTime;
@@ -13,6 +14,7 @@ impl From<&RegistrationUpdate> for v1::Registration {
             link: update.link.0,
             duid: update.duid.as_bytes().to_vec(),
             valid_until_ms: update.valid_until.as_millis(),
+            relay: extra_to_wire(update.extra.as_ref()).0,
             ..Self::default()
         }
     }
@@ -27,6 +29,7 @@ impl TryFrom<&v1::Registration> for RegistrationUpdate {
             link: LinkId(raw.link),
             duid: Duid::new(&raw.duid)?,
             valid_until: ClusterTime::from_millis(raw.valid_until_ms),
+            extra: extra_from_wire(raw.relay.as_ref(), false, None)?,
         })
     }
 }
@@ -41,6 +44,7 @@ impl From<&Registration> for v1::Registration {
             since_ms: registration.since.as_millis(),
             epoch: registration.epoch.0,
             version: registration.version.0,
+            relay: extra_to_wire(registration.extra.as_ref()).0,
         }
     }
 }
@@ -49,7 +53,7 @@ impl TryFrom<&v1::Registration> for Registration {
     type Error = ConvertError;
 
     fn try_from(raw: &v1::Registration) -> Result<Self, ConvertError> {
-        let RegistrationUpdate { address, link, duid, valid_until } = raw.try_into()?;
+        let RegistrationUpdate { address, link, duid, valid_until, extra } = raw.try_into()?;
         Ok(Self {
             address,
             link,
@@ -58,6 +62,7 @@ impl TryFrom<&v1::Registration> for Registration {
             since: ClusterTime::from_millis(raw.since_ms),
             epoch: Epoch(raw.epoch),
             version: LogIndex(raw.version),
+            extra,
         })
     }
 }

@@ -25,6 +25,11 @@ fn key(holder: &Holder) -> Key {
     (prefix.address, prefix.length_bits, holder.duid.clone(), holder.kind, holder.iaid)
 }
 
+/// The least key of the same address.
+fn first_of(key: &Key) -> Key {
+    (key.0.clone(), key.1, Vec::new(), i32::MIN, 0)
+}
+
 /// What names a client's line. Relays that share a link take turns, and that is no move.
 fn line(holder: &Holder) -> Option<[&[u8]; 3]> {
     let path = holder.path.as_ref()?;
@@ -63,12 +68,10 @@ impl Holdings {
             until_unix_ms: change.until_unix_ms,
             end: String::new(),
         };
+        if begins {
+            self.end_earlier(&key, new.from_unix_ms);
+        }
         let mut holding = match self.open.remove(&key) {
-            // Its end is not on record: a fixed lease that ran out, or an end in a missing span.
-            Some(old) if begins && old.until_unix_ms < new.from_unix_ms => {
-                self.end(old, "expired");
-                Holding { holder: Some(holder), ..new }
-            }
             // The history may know of a renewal or a move that the backup lacks.
             Some(old) if is_stale => {
                 Holding { until_unix_ms: new.until_unix_ms.max(old.until_unix_ms), ..old }
@@ -101,10 +104,24 @@ impl Holdings {
         }
     }
 
+    /// Ends the holdings of an address that were over when a new one began. Their ends are not on record: a fixed lease
+    /// ran out, or they lie in a missing span.
+    fn end_earlier(&mut self, new: &Key, from_unix_ms: u64) {
+        let of_address =
+            self.open.range(first_of(new)..).take_while(|(key, _)| first_of(key) == first_of(new));
+        let over = of_address.filter(|(_, old)| old.until_unix_ms < from_unix_ms);
+        for (key, old) in over.map(|(key, old)| (key.clone(), old.clone())).collect::<Vec<_>>() {
+            self.open.remove(&key);
+            self.seen_to_end.insert(key);
+            self.end(old, "expired");
+        }
+    }
+
     /// Whether an end is on record for this holder, or with `of_anybody` for any holder of its address.
     fn has_ended(&self, key: &Key, of_anybody: bool) -> bool {
-        let first = self.seen_to_end.range((key.0.clone(), key.1, Vec::new(), i32::MIN, 0)..).next();
-        self.seen_to_end.contains(key) || of_anybody && first.is_some_and(|k| (&k.0, k.1) == (&key.0, key.1))
+        let first = self.seen_to_end.range(first_of(key)..).next();
+        self.seen_to_end.contains(key)
+            || of_anybody && first.is_some_and(|ended| first_of(ended) == first_of(key))
     }
 
     /// The holdings, oldest first, and whether later ones are left out.

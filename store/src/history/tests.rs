@@ -249,6 +249,13 @@ fn a_backup_neither_revives_a_fixed_lease_nor_undoes_a_later_renewal() {
     let (holdings, _) = history.holdings(&inside(), ALWAYS, present, BEGIN + 10 * HOUR).unwrap();
     let spans: Vec<_> = holdings.iter().map(|held| span(held.from_unix_ms, held.until_unix_ms)).collect();
     assert_eq!(spans, [hours(1, 2), hours(3, 57)]);
+
+    // A fixed lease runs out without a record, and goes to another client.
+    apply(&history, 60, Leased, 3, b"c");
+    let shifted = leasehold_proto::v1::Change { until_unix_ms: BEGIN + 99 * HOUR, ..of_backup(2) };
+    let (holdings, _) =
+        history.holdings(&inside(), hours(70, 70), ((u64::MAX, 0), vec![shifted]), BEGIN).unwrap();
+    assert_eq!(holdings.len(), 1, "{holdings:?}");
 }
 
 #[test]

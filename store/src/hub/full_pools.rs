@@ -2,8 +2,9 @@
 //! memory of the present leader only.
 
 use super::JournalEvent;
-use crate::machine::PoolFill;
+use crate::machine::{Machine, PoolFill};
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::words::PoolId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -13,15 +14,44 @@ pub const NEARLY_FULL_PERCENT: u8 = 95;
 /// the journal.
 const ROOM_AFTER: Duration = Duration::from_secs(60);
 const ROOM_PERCENT: u8 = 90;
+/// One count ends with the pool in which it has found this many slots, since the machine waits for it.
+const COUNTED_AT_ONCE: usize = 8192;
 
 /// The pools that were called full, or nearly.
 #[derive(Debug, Default)]
 pub struct FullPools {
     /// By name: whether it was called full, and when it was last seen without room.
     told: BTreeMap<String, (bool, ClusterTime)>,
+    /// How many slots of each pool were set aside when it was counted last.
+    set_aside: BTreeMap<PoolId, u128>,
+    /// The pool with which the last count ended, unless it reached the end.
+    counted: Option<PoolId>,
 }
 
 impl FullPools {
+    /// Counts the slots that are set aside, in the next pools.
+    pub fn count(&mut self, machine: &Machine) {
+        let (after, mut found) = (self.counted.take(), 0);
+        self.set_aside.retain(|id, _| machine.pool(*id).is_some());
+        for pool in machine.pool_fills().filter(|pool| Some(pool.id) > after) {
+            let slots = machine.slots_set_aside(pool.id).len();
+            self.set_aside.insert(pool.id, slots as u128);
+            found += slots;
+            if found >= COUNTED_AT_ONCE {
+                self.counted = Some(pool.id);
+                return;
+            }
+        }
+    }
+
+    /// How full the pools are, with what is set aside.
+    pub fn fills<'m>(&self, machine: &'m Machine) -> impl Iterator<Item = PoolFill<'m>> {
+        machine.pool_fills().map(|pool| {
+            let used = pool.used + self.set_aside.get(&pool.id).copied().unwrap_or(0);
+            PoolFill { used: used.min(pool.slots), ..pool }
+        })
+    }
+
     /// Looks at all pools. Returns the new events.
     pub fn judge<'m>(
         &mut self,
@@ -32,7 +62,8 @@ impl FullPools {
         let mut news = Vec::new();
         for pool in pools {
             let mut note = |what, is_alarm| {
-                let reason = format!("{} of {} are leased or not free again yet", pool.used, pool.slots);
+                let reason =
+                    format!("{} of {} are leased, reserved or not free again yet", pool.used, pool.slots);
                 news.push(JournalEvent::new(at, pool.name, what, &reason, is_alarm));
             };
             let told = match before.remove(pool.name) {
@@ -66,7 +97,7 @@ mod tests {
     fn a_pool_that_fills_is_told_once_and_clients_that_come_and_go_add_nothing() {
         let mut pools = FullPools::default();
         let mut look = |secs: u64, used| {
-            let pool = PoolFill { name: "lan", used, slots: 100 };
+            let pool = PoolFill { name: "lan", id: PoolId(1), used, slots: 100 };
             let news = pools.judge(ClusterTime::from_millis(secs * 1000), [pool].into_iter());
             news.into_iter().map(|event| event.what).collect::<String>()
         };

@@ -54,6 +54,10 @@ impl Machine {
         }
         let old = old.filter(|old| old.state == LeaseState::Active);
         let (kind, lease) = match (old, new.state) {
+            // The record comes from a backup. What happened to it since is not known, so the holding begins anew.
+            (Some(old), LeaseState::Active) if old.epoch.is_none() && !new.epoch.is_none() => {
+                (ChangeKind::Leased, Arc::new(Lease { state_since: self.time, ..new.clone() }))
+            }
             (Some(old), LeaseState::Active)
                 if old.binding == new.binding && old.state_since == new.state_since =>
             {
@@ -80,7 +84,18 @@ impl Machine {
                 self.list(ChangeKind::Ended, Held::Registration(old), new.epoch);
                 ChangeKind::Registered
             }
-            Some(old) if is_same_step(old.valid_until, new.valid_until) => return,
+            // As with a lease that comes from a backup.
+            Some(old) if old.epoch.is_none() => {
+                let anew = Arc::new(Registration { since: self.time, ..Registration::clone(new) });
+                return self.list(ChangeKind::Registered, Held::Registration(anew), new.epoch);
+            }
+            Some(old)
+                if old.valid_until <= new.valid_until
+                    && is_same_step(old.valid_until, new.valid_until)
+                    && old.extra == new.extra =>
+            {
+                return;
+            }
             Some(_) => ChangeKind::Renewed,
             None => ChangeKind::Registered,
         };

@@ -8,8 +8,8 @@ use super::network::PoolState;
 use super::ranges::{RangeUse, slots_within};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::words::{FrontendId, PoolId, RangeId, RelationshipId};
-use std::collections::BTreeMap;
+use leasehold_proto::words::{FrontendId, PoolId, Prefix, RangeId, RelationshipId};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// When the closed ranges of a pool open again, unless their owners are proven gone or declared down before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +57,8 @@ pub struct PoolView {
 pub struct PoolFill<'m> {
     /// The pool's name.
     pub name: &'m str,
+    /// Its number.
+    pub id: PoolId,
     /// Slots that are leased, or not free again yet.
     pub used: u128,
     /// Slots that the pool offers.
@@ -92,6 +94,7 @@ impl Machine {
         let Some(state) = self.pools.get(&id).filter(|state| state.offered_last_slot < SHARES_UP_TO) else {
             return Vec::new();
         };
+        let set_aside = self.slots_set_aside(id);
         let mut shares: BTreeMap<&FrontendId, PoolShare> = BTreeMap::new();
         for (range, used) in
             self.ranges.range(RangeId { pool: id, slice: 0 }..=RangeId { pool: id, slice: u64::MAX })
@@ -104,7 +107,8 @@ impl Machine {
             let share = shares.entry(&session.frontend).or_insert_with(new);
             share.granted += slots;
             if !state.pool.renew_only {
-                share.free += slots.saturating_sub(self.leases_in(*range));
+                share.free += slots
+                    .saturating_sub(self.leases_in(*range) + set_aside.range(first..=last).count() as u64);
             }
         }
         shares.into_values().collect()
@@ -115,8 +119,40 @@ impl Machine {
         self.pools.values().filter(|state| state.retired.is_none() && !state.pool.renew_only).map(|state| {
             let leases = self.leases.of_pool(state.pool.id);
             let used = (leases.all() - leases.in_state(LeaseState::Free)).into();
-            PoolFill { name: &state.pool.name, used, slots: u128::from(state.offered_last_slot) + 1 }
+            PoolFill {
+                name: &state.pool.name,
+                id: state.pool.id,
+                used,
+                slots: u128::from(state.offered_last_slot) + 1,
+            }
         })
+    }
+
+    /// The slots of a pool that have no lease and cannot be leased: they are reserved, registered, or a link's anycast
+    /// address. None for large pools: it goes through all of them.
+    #[must_use]
+    pub fn slots_set_aside(&self, id: PoolId) -> BTreeSet<u64> {
+        let Some(state) = self.pools.get(&id).filter(|state| state.offered_last_slot < SHARES_UP_TO) else {
+            return BTreeSet::new();
+        };
+        let geometry = &state.pool.geometry;
+        let (head, last) = (geometry.prefix_at(0), geometry.prefix_at(state.offered_last_slot).last_bits());
+        let reserved =
+            self.reservations_above(Some(head)).take_while(|reservation| reservation.prefix.bits() <= last);
+        let reserved = self.reservations_at(head).chain(reserved).map(|reservation| reservation.prefix);
+        let registered =
+            self.registrations.range(head.bits()..=last).map(|(address, _)| Prefix::address(*address));
+        let link = self.network.as_ref().and_then(|network| network.link(state.pool.link));
+        let on_link =
+            link.into_iter().flat_map(|link| &link.prefixes).filter(|prefix| prefix.len_bits() < 127);
+        let anycast = on_link.filter(|_| head.is_address()).map(|prefix| Prefix::address(prefix.bits()));
+        let spans = reserved.chain(registered).chain(anycast);
+        let spans =
+            spans.filter_map(|prefix| geometry.slots_between(prefix.bits(), prefix.last_bits().min(last)));
+        let has_no_lease = |slot: &u64| {
+            self.leases.get(&geometry.prefix_at(*slot)).is_none_or(|lease| lease.state == LeaseState::Free)
+        };
+        spans.flat_map(|(first, last)| first..=last).filter(has_no_lease).collect()
     }
 
     /// The names of all pool generations.

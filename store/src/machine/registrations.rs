@@ -98,6 +98,7 @@ impl Machine {
             since,
             epoch,
             version: self.applied,
+            extra: update.extra.clone().filter(|_| as_told),
         });
         self.due.remind(valid_until, Due::Registration(update.address));
         self.tell_registration(&registration, out);
@@ -185,6 +186,7 @@ impl Machine {
             since: ClusterTime::ZERO,
             epoch: Epoch::NONE,
             version: self.applied,
+            extra: None,
         }
     }
 

@@ -52,6 +52,8 @@ pub struct Surroundings {
 pub struct ClusterFigures {
     /// The pools of the configuration.
     pub pools: Vec<PoolView>,
+    /// The free slots of those that take new clients, by name.
+    pub free_slots: Vec<(String, u128)>,
     /// Each relationship's state.
     pub relationships: Vec<v1::RelationshipStatus>,
     /// Each configured frontend.
@@ -77,6 +79,11 @@ pub(super) fn now(node: &RaftNode<Replica>, surroundings: Surroundings) -> Store
     let machine = &replica.machine;
     let cluster = replica.hub.is_leading().then(|| ClusterFigures {
         pools: machine.pool_views().filter(|pool| !pool.retired).collect(),
+        free_slots: replica
+            .full_pools
+            .fills(machine)
+            .map(|pool| (pool.name.to_owned(), pool.slots - pool.used))
+            .collect(),
         relationships: view::relationships(&replica),
         frontends: replica
             .hub

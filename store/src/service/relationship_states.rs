@@ -28,7 +28,9 @@ impl Replica {
             partners
         };
         news.extend(self.states.judge_links(at, &network, self.hub.links(), serving_partners));
-        news.extend(self.full_pools.judge(at, self.machine.pool_fills()));
+        self.full_pools.count(&self.machine);
+        let fills: Vec<_> = self.full_pools.fills(&self.machine).collect();
+        news.extend(self.full_pools.judge(at, fills.into_iter()));
         news.into_iter().for_each(|event| self.note(event));
     }
 

@@ -92,8 +92,8 @@ fn sec_08_an_answer_says_what_it_cannot_vouch_for() {
     let told = |cluster: &LocalCluster, words: &[&str]| {
         String::from_utf8_lossy(&admin(cluster, words).stderr).into_owned()
     };
-
     says(told(&cluster, &["history", "2001:db8::/32"]), "the first address of the prefix").unwrap();
+    says(told(&cluster, &["history", &address]), "begins at 20").unwrap();
 
     let mut misspelt = Command::new(binary());
     let misspelt = misspelt.env("TZ", "Europe/Berln").args(["admin", "history", "--at", "2026-03-01"]);
@@ -110,6 +110,8 @@ fn sec_08_an_answer_says_what_it_cannot_vouch_for() {
         ask(&cluster, &[&["--stale", "history", &address], when].concat())["missing"][0]["from"].clone()
     });
     assert!(always.is_string() && always == now, "{always} {now}");
+    // A leader that outlasts the loss of its majority keeps the store's time running.
+    cluster.kill("store-1").unwrap();
     cluster.start_all().unwrap();
     until(&mut cluster, "a warning of the outage", |cluster| {
         says(told(cluster, &["history", &address]), "the store was out of service from")

@@ -77,6 +77,7 @@ struct HoldingsView {
     missing: Vec<SpanView>,
     node: String,
     outages: Vec<SpanView>,
+    recorded_from: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -115,6 +116,10 @@ pub(super) async fn act(
     let answer = access.call(async |mut store| store.find_holdings(request.clone()).await).await?;
     tell_missing(&answer.node, &answer.missing);
     tell_outages(&answer.outages);
+    if during.is_none() {
+        let (node, from) = (&answer.node, moment::text(answer.recorded_from_unix_ms));
+        output::tell(format_args!("note: the history of {node} begins at {from}"));
+    }
     if answer.more {
         output::tell(
             "warning: later holdings are left out, since there are too many: ask for a shorter span",
@@ -147,6 +152,7 @@ pub(super) async fn act(
             more: answer.more,
             missing: views(&answer.missing),
             outages: views(&answer.outages),
+            recorded_from: moment_text(answer.recorded_from_unix_ms),
             node: answer.node,
         });
     }

@@ -279,6 +279,7 @@ impl Admin for Node {
         // Two pieces. The answer repeats the link and DUID of the request, so that the test sees what was asked for.
         let last: u8 = if request.after.is_empty() { 1 } else { 2 };
         let registration = v1::Registration {
+            relay: None,
             address: address(last),
             link: 1,
             duid: if request.duid.is_empty() { vec![0, 3, 0x1b] } else { request.duid },

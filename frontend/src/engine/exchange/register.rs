@@ -27,11 +27,13 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
         return Err(Discard::RegistrationOffLink);
     }
     let valid = Lifetime::from_wire(told.valid_secs);
-    leases.register(cx.now, cx.link, cx.duid, told.address, valid).map_err(|reason| match reason {
-        NoRegistration::Leased => Discard::RegistrationLeased,
-        NoRegistration::TooMany => Discard::TooManyRegistrations,
-        NoRegistration::NotNow => Discard::RegistrationNotNow,
-    })?;
+    leases.register(cx.now, cx.link, cx.duid, told.address, valid, cx.extra()).map_err(
+        |reason| match reason {
+            NoRegistration::Leased => Discard::RegistrationLeased,
+            NoRegistration::TooMany => Discard::TooManyRegistrations,
+            NoRegistration::NotNow => Discard::RegistrationNotNow,
+        },
+    )?;
     Ok(Plan { message_type: msg::ADDR_REG_REPLY, body: Body::Registration, ..Plan::reply() })
 }
 

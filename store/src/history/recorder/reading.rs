@@ -38,6 +38,13 @@ impl History {
         spans::without(span(during.from_unix_ms, until), &recorded)
     }
 
+    /// When the history begins.
+    #[must_use]
+    pub fn recorded_from(&self, now_unix_ms: u64) -> u64 {
+        let first = locked(&self.known).mark.recorded.first().map(|span| span.from_unix_ms);
+        first.unwrap_or(now_unix_ms).max(self.kept_from(now_unix_ms))
+    }
+
     /// The outages of the store that touch one of these spans.
     #[must_use]
     pub fn outages(&self, during: &[TimeSpan]) -> Vec<TimeSpan> {

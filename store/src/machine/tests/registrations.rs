@@ -2,7 +2,7 @@
 
 use super::lab::{Lab, address, bits, network};
 use crate::machine::{Applied, Audience, Command, FORMAT_VERSION, Found, Machine, Outcome, Restored};
-use leasehold_proto::lease::{LeaseState, UpdateKind};
+use leasehold_proto::lease::{LeaseExtra, LeaseState, RelayData, UpdateKind};
 use leasehold_proto::registration::{FORMER_LIFETIME_MAX, Registration, RegistrationUpdate};
 use leasehold_proto::session::StoreEvent;
 use leasehold_proto::time::ClusterTime;
@@ -27,6 +27,7 @@ fn update(lab: &Lab, last: u16, client: u8, secs: u64) -> RegistrationUpdate {
         link: lab.machine.network().unwrap().links[0].id,
         duid: Duid::new(&[0, 3, 0, 1, client]).unwrap(),
         valid_until: if secs == 0 { ClusterTime::ZERO } else { lab.now() + Duration::from_secs(secs) },
+        extra: None,
     }
 }
 
@@ -315,4 +316,38 @@ fn sv_381_the_history_has_who_registered_an_address_and_how_that_ended() {
     }
     lab.pass(100);
     assert_eq!(lab.take_changes(), [Registered, Renewed, Ended, Registered, Released, Registered, Expired]);
+}
+
+#[test]
+fn a_registration_is_listed_when_it_gets_shorter_moves_or_is_first_heard_after_a_restore() {
+    use v1::ChangeKind::{Registered, Renewed};
+    let (mut lab, a, _) = lab();
+    for secs in [200, 201, 3] {
+        tell(&mut lab, a, 0x900, 1, secs);
+    }
+    let relay = Some(RelayData { peer_address: 9, relay_chain: Vec::new(), relay_source: Some((1, 547)) });
+    let extra = Some(Arc::new(LeaseExtra { relay, ..LeaseExtra::default() }));
+    let moved = RegistrationUpdate { extra, ..update(&lab, 0x900, 1, 100) };
+    tell_update(&mut lab, a, moved.clone());
+    assert_eq!(lab.take_changes(), [Registered, Renewed, Renewed]);
+    assert_eq!(lab.machine.registration(moved.address).unwrap().extra, moved.extra);
+
+    let mut new = super::restore::founded_as(&lab, Restored { without_waiting: true, ahead_seed: None });
+    let a = new.open("a");
+    tell_update(&mut new, a, moved.clone());
+    tell_update(&mut new, a, moved);
+    assert_eq!(new.take_changes(), [Registered]);
+}
+
+#[test]
+fn registered_addresses_fill_their_pool() {
+    let (mut lab, a, _) = lab();
+    lab.grant(a, 1);
+    lab.promise(a, address(0x10), 9).unwrap();
+    for last in [0x11, 0x12, 0xffff] {
+        tell(&mut lab, a, last, 1, 200);
+    }
+    let mut pools = crate::hub::FullPools::default();
+    pools.count(&lab.machine);
+    assert_eq!(pools.fills(&lab.machine).next().unwrap().used, 3);
 }

@@ -18,6 +18,11 @@ use crate::machine::{Change, Held};
 use crate::raft::SideRecord;
 use crate::rocks::DiskError;
 
+/// A lease that was given in an outage is recorded this soon after it.
+const TOLD_WITHIN_MS: u64 = 60_000;
+/// How far back a client's fixed leases and registrations are looked for: longer than their recorded ends may be early.
+const UNINDEXED_WITHIN_MS: u64 = 3_600_000;
+
 impl AdminService {
     pub(super) async fn holdings(
         &self,
@@ -33,8 +38,9 @@ impl AdminService {
         };
         let (during, node, replica) = (during(request.during)?, self.name.clone(), Arc::clone(&self.replica));
         self.with_history(request.stale, move |history| {
+            let unindexed = unindexed(history, &question)?;
             // What has ended since is in the history by the time that it is read, and is left out then.
-            let (applied, present) = present(&lock(&replica), &question);
+            let (applied, present) = present(&lock(&replica), &question, &unindexed);
             history.save();
             let now = clock::unix_ms();
             let [mut missing, mut gaps] =
@@ -44,8 +50,11 @@ impl AdminService {
             // A gap outside the span asked about may hide the end of a holding.
             gaps.retain(|gap| held.clone().any(|held| spans::touch(held, *gap)));
             gaps.into_iter().for_each(|gap| spans::add(&mut missing, gap));
-            let outages = history.outages(&held.chain(request.during).collect::<Vec<_>>());
-            Ok(v1::FindHoldingsAnswer { holdings, more, missing, node, outages })
+            let near =
+                held.map(|held| span(held.from_unix_ms.saturating_sub(TOLD_WITHIN_MS), held.until_unix_ms));
+            let outages = history.outages(&near.chain(request.during).collect::<Vec<_>>());
+            let recorded_from_unix_ms = history.recorded_from(now);
+            Ok(v1::FindHoldingsAnswer { holdings, more, missing, node, outages, recorded_from_unix_ms })
         })
         .await
     }
@@ -102,26 +111,40 @@ fn during(asked: Option<TimeSpan>) -> Result<TimeSpan, Status> {
     }
 }
 
+/// The addresses of the fixed leases and registrations that a client lately had. The machine does not find these by client.
+fn unindexed(history: &History, question: &Question) -> Result<Vec<u128>, DiskError> {
+    let Question::Client(_) = question else { return Ok(Vec::new()) };
+    let now = clock::unix_ms();
+    let lately = span(now.saturating_sub(UNINDEXED_WITHIN_MS), u64::MAX);
+    let (holdings, _) = history.holdings(question, lately, Default::default(), now)?;
+    let holders =
+        holdings.into_iter().filter_map(|holding| holding.holder).filter(|holder| holder.pool.is_empty());
+    Ok(holders.filter_map(|holder| convert::address(&holder.prefix?.address, "address").ok()).collect())
+}
+
 /// The leases and registrations in force that a question is about, and the moment of the machine's last entry.
-fn present(replica: &Replica, question: &Question) -> ((u64, u64), Vec<v1::Change>) {
+fn present(replica: &Replica, question: &Question, unindexed: &[u128]) -> ((u64, u64), Vec<v1::Change>) {
     let machine = &replica.machine;
     let network = machine.network().map(AsRef::as_ref);
-    let (leases, registration): (Vec<Arc<Lease>>, _) = match question {
+    let (leases, addresses): (Vec<Arc<Lease>>, _) = match question {
         Question::Address(address) => {
-            let fixed =
-                machine.reservations_at(Prefix::address(*address)).filter_map(|r| machine.fixed_lease(r));
-            (fixed.chain(machine.lease_covering(*address).cloned()).collect(), machine.registration(*address))
+            (machine.lease_covering(*address).into_iter().cloned().collect(), std::slice::from_ref(address))
         }
         Question::Client(duid) => {
             let links = network.iter().flat_map(|network| &network.links);
-            (links.flat_map(|link| machine.leases_of_client(link.id, duid)).cloned().collect(), None)
+            (links.flat_map(|link| machine.leases_of_client(link.id, duid)).cloned().collect(), unindexed)
         }
     };
-    let active = leases.into_iter().filter(|lease| lease.state == LeaseState::Active);
+    let is_asked = |duid: &Duid| !matches!(question, Question::Client(asked) if asked != duid);
+    let reserved = addresses.iter().flat_map(|address| machine.reservations_at(Prefix::address(*address)));
+    let leases = reserved.filter_map(|reservation| machine.fixed_lease(reservation)).chain(leases);
+    let active = leases.filter(|lease| lease.state == LeaseState::Active && is_asked(&lease.binding.duid));
+    let registered = addresses.iter().filter_map(|address| machine.registration(*address));
+    let registered = registered.filter(|registration| is_asked(&registration.duid));
     let held = active.map(|lease| Held::Lease(Arc::clone(&lease), machine.pool(lease.pool).cloned()));
     let clocks = replica.last_clocks().unwrap_or(Clocks { time: replica.time(), unix_ms: clock::unix_ms() });
     let renewal =
         |held| history::change(&Change { kind: ChangeKind::Renewed, held, frontend: None }, network, clocks);
-    let present = held.chain(registration.cloned().map(Held::Registration)).map(renewal);
+    let present = held.chain(registered.cloned().map(Held::Registration)).map(renewal);
     ((clocks.unix_ms, machine.applied().0), present.collect())
 }

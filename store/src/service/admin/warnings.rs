@@ -102,11 +102,11 @@ fn unserved_links(replica: &Replica) -> Vec<String> {
 
 /// Pools that have hardly anything left for new clients.
 fn full_pools(replica: &Replica) -> Vec<String> {
-    let full = replica.machine.pool_fills().filter(|pool| pool.reaches(NEARLY_FULL_PERCENT));
+    let full = replica.full_pools.fills(&replica.machine).filter(|pool| pool.reaches(NEARLY_FULL_PERCENT));
     let mut full: Vec<String> = full
-        .map(|PoolFill { name, used, slots }| {
+        .map(|PoolFill { name, used, slots, .. }| {
             format!(
-                "pool {name} is full, or nearly: {used} of {slots} are leased or not free again yet. Make it larger, or its \
+                "pool {name} is full, or nearly: {used} of {slots} are leased, reserved or not free again yet. Make it larger, or its \
                  leases shorter"
             )
         })

@@ -66,6 +66,7 @@ fn word(lab: &mut Lab, address: &str, secs: u64) {
         since: ClusterTime::ZERO,
         epoch: Epoch(5),
         version: LogIndex(lab.index + 1),
+        extra: None,
     })));
 }
 
@@ -143,7 +144,10 @@ fn sv_381_a_relayed_registration_goes_back_through_the_relay() {
     let reply = lab.send_relayed(&from(OWN)).expect("an Addr-reg-reply");
     assert_eq!((reply.kind, reply.to.port), (ServerMessageKind::AddrRegReply, 547));
     assert_eq!((reply.levels.len(), reply.levels[0].0.peer_address), (1, ip(OWN)));
-    assert_eq!(updates(&mut lab).len(), 1);
+    let [update] = &updates(&mut lab)[..] else { panic!("one update") };
+    let heard = update.extra.as_ref().and_then(|extra| extra.relay.as_ref()).expect("its relay");
+    assert!(heard.relay_chain.ends_with(b"if-1"), "{heard:?}");
+    assert_eq!(RegistrationUpdate::try_from(&v1::Registration::from(update)).as_ref(), Ok(update));
 }
 
 #[test]
@@ -286,9 +290,9 @@ fn sv_381_of_too_many_registrations_of_a_client_the_one_heard_of_longest_ago_giv
         let told = updates(lab);
         for update in &told {
             lab.index += 1;
-            let RegistrationUpdate { address, link, duid, valid_until } = update.clone();
+            let RegistrationUpdate { address, link, duid, valid_until, extra } = update.clone();
             let (since, epoch, version) = (ClusterTime::ZERO, Epoch(EPOCH), LogIndex(lab.index));
-            let word = Registration { address, link, duid, valid_until, since, epoch, version };
+            let word = Registration { address, link, duid, valid_until, since, epoch, version, extra };
             lab.event(StoreEvent::Registration(Arc::new(word)));
         }
         told

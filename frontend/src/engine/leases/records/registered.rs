@@ -9,11 +9,13 @@
 use super::registry::Registered;
 use crate::engine::leases::ranges::Vacancy;
 use crate::engine::leases::{Leases, NoRegistration, RegistrationOutcome};
+use leasehold_proto::lease::LeaseExtra;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::network::Link;
 use leasehold_proto::registration::{Registration, RegistrationUpdate};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::words::{BindingKey, Duid, IaKind, LinkId, Prefix, RangeId};
+use std::sync::Arc;
 
 /// A client may have this many times as many registrations on a link as it may have leases. Why four: besides a stable
 /// address, a host has a temporary one for each of seven days (RFC 8981 §3.8), in each of several prefixes.
@@ -36,6 +38,7 @@ impl Leases {
         duid: &[u8],
         address: u128,
         valid: Lifetime,
+        extra: Option<Arc<LeaseExtra>>,
     ) -> Result<(), NoRegistration> {
         // A clean stop waits until the store knows everything, and new registrations must not delay it.
         if !self.is_loaded() || self.session.is_stopping() {
@@ -72,7 +75,7 @@ impl Leases {
         if !is_theirs {
             self.make_room_for_registration(link, &duid)?;
         }
-        let update = RegistrationUpdate { address, link: link.id, duid, valid_until };
+        let update = RegistrationUpdate { address, link: link.id, duid, valid_until, extra };
         self.change_registration(address, |registered| registered.put(&update));
         Ok(())
     }

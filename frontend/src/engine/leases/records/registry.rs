@@ -2,10 +2,12 @@
 //!
 //! Owns its records, and their order by when each client was last heard. Knows nothing of leases and limits.
 
+use leasehold_proto::lease::LeaseExtra;
 use leasehold_proto::registration::{Registration, RegistrationUpdate};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::words::{Duid, LinkId, LogIndex};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 #[derive(Debug)]
 pub(super) struct Entry {
@@ -18,6 +20,8 @@ pub(super) struct Entry {
     /// The version of the store's record, as last read.
     version: LogIndex,
     is_dirty: bool,
+    /// How the client was heard, until the store is told.
+    extra: Option<Arc<LeaseExtra>>,
     /// The registration was seen or changed since the load began.
     is_confirmed: bool,
 }
@@ -70,7 +74,7 @@ impl Registered {
             return;
         }
         let (link, duid) = (entry.link, entry.duid.clone());
-        self.put(&RegistrationUpdate { address, link, duid, valid_until: ClusterTime::ZERO });
+        self.put(&RegistrationUpdate { address, link, duid, valid_until: ClusterTime::ZERO, extra: None });
     }
 
     /// The registered addresses from `first` to `last`, both included.
@@ -97,6 +101,7 @@ impl Registered {
                 link: entry.link,
                 duid: entry.duid.clone(),
                 valid_until: entry.valid_until,
+                extra: entry.extra.take(),
             });
             if entry.valid_until == ClusterTime::ZERO {
                 self.remove(address);
@@ -126,6 +131,7 @@ impl Registered {
                 heard: self.heard,
                 version,
                 is_dirty: true,
+                extra: update.extra.clone(),
                 is_confirmed: true,
             },
         );
@@ -145,8 +151,16 @@ impl Registered {
             let duid = word.duid.clone();
             let heard = version.0;
             self.heard = self.heard.max(heard);
-            let entry =
-                Entry { link, duid, valid_until, heard, version, is_dirty: false, is_confirmed: true };
+            let entry = Entry {
+                link,
+                duid,
+                valid_until,
+                heard,
+                version,
+                is_dirty: false,
+                extra: None,
+                is_confirmed: true,
+            };
             self.insert(word.address, entry);
         }
     }
