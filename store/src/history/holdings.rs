@@ -7,6 +7,8 @@ use leasehold_proto::words::Duid;
 
 /// The most holdings in one answer.
 const HOLDINGS_MAX: usize = 10_000;
+/// How many open holdings of one address are looked at when another begins. A host has one for each of its IAIDs.
+const SHARING_MAX: usize = 16;
 
 /// The address or the client that a question is about.
 #[derive(Debug, Clone)]
@@ -58,9 +60,9 @@ impl Holdings {
         let key = key(&holder);
         // Fixed leases and registrations do not show whether they come from a backup.
         let may_be_of_backup = change.is_inherited || holder.pool.is_empty();
-        let is_stale = may_be_of_backup
-            && change.frontend.is_empty()
-            && matches!(kind, ChangeKind::Renewed | ChangeKind::Expired);
+        let is_stale = change.frontend.is_empty()
+            && (kind == ChangeKind::Renewed && may_be_of_backup
+                || kind == ChangeKind::Expired && change.is_inherited);
         let begins = matches!(kind, ChangeKind::Leased | ChangeKind::Registered);
         let mut new = Holding {
             holder: None,
@@ -92,7 +94,7 @@ impl Holdings {
             None => Holding { holder: Some(holder), ..new },
         };
         if !begins && kind != ChangeKind::Renewed {
-            self.seen_to_end.insert(key.clone());
+            self.note_end(key.clone());
         }
         holding.until_unix_ms = holding.until_unix_ms.max(holding.from_unix_ms);
         match kind {
@@ -109,12 +111,20 @@ impl Holdings {
     fn end_earlier(&mut self, new: &Key, from_unix_ms: u64) {
         let of_address =
             self.open.range(first_of(new)..).take_while(|(key, _)| first_of(key) == first_of(new));
-        let over = of_address.filter(|(_, old)| old.until_unix_ms < from_unix_ms);
+        let over = of_address.take(SHARING_MAX).filter(|(_, old)| old.until_unix_ms < from_unix_ms);
         for (key, old) in over.map(|(key, old)| (key.clone(), old.clone())).collect::<Vec<_>>() {
             self.open.remove(&key);
-            self.seen_to_end.insert(key);
+            self.note_end(key);
             self.end(old, "expired");
         }
+    }
+
+    fn note_end(&mut self, key: Key) {
+        // Clients may make up ever new identifiers.
+        if self.seen_to_end.len() == HOLDINGS_MAX {
+            self.seen_to_end.pop_first();
+        }
+        self.seen_to_end.insert(key);
     }
 
     /// Whether an end is on record for this holder, or with `of_anybody` for any holder of its address.

@@ -259,6 +259,20 @@ fn a_backup_neither_revives_a_fixed_lease_nor_undoes_a_later_renewal() {
 }
 
 #[test]
+fn what_the_store_cuts_short_ends_then() {
+    let folder = tempfile::tempdir().unwrap();
+    let history = open(folder.path(), None);
+    apply(&history, 1, Leased, 1, b"a");
+    let mut cut = entry(5, Expired, 1, b"a");
+    if let Held::Lease(lease, _) = &mut cut.changes[0].held {
+        Arc::make_mut(lease).born = LogIndex(1);
+    }
+    history.applied(cut);
+    history.save();
+    assert_eq!(ask(&history, &inside(), ALWAYS, 9), ["1 1-5 expired"]);
+}
+
+#[test]
 fn sec_08_what_is_older_than_keep_is_not_told_and_leaves_the_disk_but_not_by_one_wrong_clock() {
     let folder = tempfile::tempdir().unwrap();
     let history = open(folder.path(), None);

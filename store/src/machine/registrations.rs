@@ -82,6 +82,8 @@ impl Machine {
         let bound = if as_told { ClusterTime::NEVER } else { self.time + FORMER_LIFETIME_MAX };
         let mut valid_until = update.valid_until.min(bound);
         let mut since = self.time;
+        // A frontend of the first release tells no relays.
+        let extra = update.extra.clone().or_else(|| recorded?.extra.clone()).filter(|_| as_told);
         if let Some(recorded) = recorded {
             // Reports of two frontends may arrive in another order than the client sent its messages. Reports of one
             // frontend cannot.
@@ -98,7 +100,7 @@ impl Machine {
             since,
             epoch,
             version: self.applied,
-            extra: update.extra.clone().filter(|_| as_told),
+            extra,
         });
         self.due.remind(valid_until, Due::Registration(update.address));
         self.tell_registration(&registration, out);

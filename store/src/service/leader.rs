@@ -352,8 +352,9 @@ pub(super) fn size(command: &Command) -> (usize, usize) {
     let (old_leases, old_ranges) =
         batch.handover.as_ref().map_or((&[][..], 0), |h| (&h.leases, h.ranges.len()));
     let all = batch.updates.iter().chain(&batch.fixed).chain(old_leases);
+    let all = all.map(|update| &update.extra).chain(batch.registrations.iter().map(|update| &update.extra));
     let updates = all.clone().count();
-    let extras: usize = all.filter_map(|u| u.extra.as_deref()).map(extra).sum();
+    let extras: usize = all.filter_map(Option::as_deref).map(extra).sum();
     let items = 1 + updates + batch.requests.len() + batch.returned.len() + old_ranges;
     (1 + updates, extras + items * UPDATE_BYTES)
 }

@@ -36,11 +36,9 @@ fn parse_in(text: &str, now: Timestamp, zone: &TimeZone) -> Result<TimeSpan, Str
         };
         zone.to_ambiguous_timestamp(moment).unambiguous().map_err(twice)
     };
-    if let Some(second) = pasted(text) {
-        return Ok(between(
-            second,
-            second.checked_add(SignedDuration::from_secs(1)).map_err(|_| unreadable())?,
-        ));
+    if let Some(first) = pasted(text) {
+        let length = SignedDuration::from_secs(if text.matches(':').count() == 1 { 60 } else { 1 });
+        return Ok(between(first, first.checked_add(length).map_err(|_| unreadable())?));
     }
     let with_zone = text.replace(" UTC", "Z").replace(" +", "+").replace(" -", "-");
     let time_of_day =
@@ -123,7 +121,9 @@ mod tests {
         ] {
             assert_eq!(read(text), Ok((at, 1000)), "{text}");
         }
-        for text in ["2026-03-01 14:30", "2026-03-01T14:30+01:00", "2026-03-01 13:30 UTC"] {
+        for text in
+            ["2026-03-01 14:30", "2026-03-01T14:30+01:00", "2026-03-01 13:30 UTC", "1 Mar 2026 14:30 +0100"]
+        {
             assert_eq!(read(text), Ok((at, 60_000)), "{text}");
         }
         assert_eq!(read("2026-03-29").map(|(_, length)| length), Ok(23 * 3_600_000));

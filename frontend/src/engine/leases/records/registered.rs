@@ -21,8 +21,8 @@ use std::sync::Arc;
 /// address, a host has a temporary one for each of seven days (RFC 8981 §3.8), in each of several prefixes.
 const TIMES_LEASES: u32 = 4;
 /// At most this many registrations are known at a time. Why 2^17: that is two addresses for each of 65,536 hosts, at
-/// some 200 octets each. Hosts that make up client identifiers and addresses must not use up the memory of frontends
-/// and store.
+/// some 200 octets each, and in the store what their relays say. Hosts that make up client identifiers and addresses
+/// must not use up the memory of frontends and store.
 const REGISTRATIONS_MAX: usize = 1 << 17;
 
 impl Leases {
