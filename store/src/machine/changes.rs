@@ -54,14 +54,12 @@ impl Machine {
         }
         let old = old.filter(|old| old.state == LeaseState::Active);
         let (kind, lease) = match (old, new.state) {
-            // The record comes from a backup. What happened to it since is not known, so the holding begins anew.
-            (Some(old), LeaseState::Active) if old.epoch.is_none() && !new.epoch.is_none() => {
-                (ChangeKind::Leased, Arc::new(Lease { state_since: self.time, ..new.clone() }))
-            }
             (Some(old), LeaseState::Active)
                 if old.binding == new.binding && old.state_since == new.state_since =>
             {
-                if is_same_step(old.valid_until, new.valid_until) && old.extra == new.extra {
+                // A record from a backup has no session. The history may know that it has ended since.
+                let is_first = old.epoch.is_none() && !new.epoch.is_none();
+                if !is_first && is_same_step(old.valid_until, new.valid_until) && old.extra == new.extra {
                     return;
                 }
                 (ChangeKind::Renewed, Arc::new(new.clone()))
@@ -84,13 +82,9 @@ impl Machine {
                 self.list(ChangeKind::Ended, Held::Registration(old), new.epoch);
                 ChangeKind::Registered
             }
-            // As with a lease that comes from a backup.
-            Some(old) if old.epoch.is_none() => {
-                let anew = Arc::new(Registration { since: self.time, ..Registration::clone(new) });
-                return self.list(ChangeKind::Registered, Held::Registration(anew), new.epoch);
-            }
             Some(old)
-                if old.valid_until <= new.valid_until
+                if !old.epoch.is_none()
+                    && old.valid_until <= new.valid_until
                     && is_same_step(old.valid_until, new.valid_until)
                     && old.extra == new.extra =>
             {

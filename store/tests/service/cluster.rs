@@ -25,6 +25,8 @@ pub(crate) struct Cluster {
     pub(crate) folder: TempDir,
     pub(crate) authority: Option<Authority>,
     restore: Option<RestoreFrom>,
+    /// For nodes that are launched from now on.
+    pub(crate) keeps_history: bool,
     pub(crate) running: BTreeMap<String, Running>,
 }
 
@@ -60,7 +62,8 @@ impl Cluster {
         let names = ["s1", "s2", "s3"];
         let folder = tempfile::tempdir().unwrap();
         let nodes = addresses(&names);
-        let mut cluster = Self { nodes, folder, authority, restore, running: BTreeMap::new() };
+        let mut cluster =
+            Self { nodes, folder, authority, restore, keeps_history: false, running: BTreeMap::new() };
         for name in names {
             cluster.launch(name).await;
         }
@@ -89,7 +92,11 @@ impl Cluster {
                 state_buffer_bytes: small,
                 block_cache_bytes: small,
             },
-            history: None,
+            history: self.keeps_history.then(|| leasehold_store::history::HistoryConfig {
+                folder: self.folder.path().join(name).join("history"),
+                keep: Duration::from_secs(3600),
+                lines: None,
+            }),
             restore: self.restore.clone().filter(|_| own.name == self.nodes[0].name),
         }
     }

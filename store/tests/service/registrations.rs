@@ -62,6 +62,7 @@ async fn sv_381_registrations_are_streamed_loaded_listed_and_outlive_the_nodes()
     for name in ["s1", "s2", "s3"] {
         cluster.kill(name).await;
     }
+    cluster.keeps_history = true;
     for name in ["s1", "s2", "s3"] {
         cluster.launch(name).await;
     }
@@ -69,5 +70,11 @@ async fn sv_381_registrations_are_streamed_loaded_listed_and_outlive_the_nodes()
     again.until(&cluster, "the load", |f| f.loaded).await;
     assert_eq!(again.registered.len(), 299);
     assert_eq!(again.registered[&known].duid.as_bytes(), [0, 3, 0, 1, 0]);
+
+    // They are older than the history, and are found by their client all the same.
+    let of = Some(v1::find_holdings_request::Of::Duid(vec![0, 3, 0, 1, 0]));
+    let question = v1::FindHoldingsRequest { of, ..Default::default() };
+    let answer = cluster.admin(async |mut admin| admin.find_holdings(question.clone()).await).await;
+    assert_eq!(answer.holdings.len(), 100);
     cluster.stop().await;
 }

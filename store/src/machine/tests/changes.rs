@@ -50,5 +50,5 @@ fn the_first_renewal_of_what_a_backup_brought_back_is_listed() {
         renewal.base_version = new.index();
         new.tell(a, renewal).unwrap();
     }
-    assert_eq!(new.take_changes(), [Leased]);
+    assert_eq!(new.take_changes(), [Renewed]);
 }

@@ -336,7 +336,7 @@ fn a_registration_is_listed_when_it_gets_shorter_moves_or_is_first_heard_after_a
     let a = new.open("a");
     tell_update(&mut new, a, moved.clone());
     tell_update(&mut new, a, moved);
-    assert_eq!(new.take_changes(), [Registered]);
+    assert_eq!(new.take_changes(), [Renewed]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The calls that read this node's history.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use leasehold_proto::convert;
 use leasehold_proto::lease::{Lease, LeaseState};
@@ -20,8 +20,8 @@ use crate::rocks::DiskError;
 
 /// A lease that was given in an outage is recorded this soon after it.
 const TOLD_WITHIN_MS: u64 = 60_000;
-/// How far back a client's fixed leases and registrations are looked for: longer than their recorded ends may be early.
-const UNINDEXED_WITHIN_MS: u64 = 3_600_000;
+/// How many records are gone through under one hold of the lock.
+const SEARCHED_AT_ONCE: usize = 4096;
 
 impl AdminService {
     pub(super) async fn holdings(
@@ -38,7 +38,7 @@ impl AdminService {
         };
         let (during, node, replica) = (during(request.during)?, self.name.clone(), Arc::clone(&self.replica));
         self.with_history(request.stale, move |history| {
-            let unindexed = unindexed(history, &question)?;
+            let unindexed = unindexed(&replica, &question);
             // What has ended since is in the history by the time that it is read, and is left out then.
             let (applied, present) = present(&lock(&replica), &question, &unindexed);
             history.save();
@@ -111,15 +111,25 @@ fn during(asked: Option<TimeSpan>) -> Result<TimeSpan, Status> {
     }
 }
 
-/// The addresses of the fixed leases and registrations that a client lately had. The machine does not find these by client.
-fn unindexed(history: &History, question: &Question) -> Result<Vec<u128>, DiskError> {
-    let Question::Client(_) = question else { return Ok(Vec::new()) };
-    let now = clock::unix_ms();
-    let lately = span(now.saturating_sub(UNINDEXED_WITHIN_MS), u64::MAX);
-    let (holdings, _) = history.holdings(question, lately, Default::default(), now)?;
-    let holders =
-        holdings.into_iter().filter_map(|holding| holding.holder).filter(|holder| holder.pool.is_empty());
-    Ok(holders.filter_map(|holder| convert::address(&holder.prefix?.address, "address").ok()).collect())
+/// The addresses of a client's fixed leases and registrations. The machine has no index of these by client.
+fn unindexed(replica: &Mutex<Replica>, question: &Question) -> Vec<u128> {
+    let Question::Client(duid) = question else { return Vec::new() };
+    let (mut found, mut reserved, mut registered) = (Vec::new(), None, None);
+    loop {
+        let (machine, before) = (&lock(replica).machine, (reserved, registered));
+        for reservation in machine.reservations_above(reserved).take(SEARCHED_AT_ONCE) {
+            reserved = Some(reservation.prefix);
+            let lease = reservation.lease.as_ref().filter(|lease| lease.binding.duid == *duid);
+            found.extend(lease.map(|lease| lease.prefix.bits()));
+        }
+        for registration in machine.registrations_above(registered).take(SEARCHED_AT_ONCE) {
+            registered = Some(registration.address);
+            found.extend(registered.filter(|_| registration.duid == *duid));
+        }
+        if (reserved, registered) == before {
+            return found;
+        }
+    }
 }
 
 /// The leases and registrations in force that a question is about, and the moment of the machine's last entry.
