@@ -86,7 +86,7 @@ impl Holdings {
             Some(old) => Holding { until_unix_ms: new.until_unix_ms, ..old },
             // A backup has brought back a lease that ended after it was made. It counts only if its client shows up.
             None if !begins && may_be_of_backup && self.has_ended(&key, change.is_inherited) => {
-                if change.frontend.is_empty() {
+                if change.frontend.is_empty() || kind != ChangeKind::Renewed {
                     return;
                 }
                 Holding { holder: Some(holder), from_unix_ms: change.at_unix_ms, ..new }

@@ -226,6 +226,7 @@ fn a_lease_that_a_backup_brings_back_after_its_end_counts_only_from_its_clients_
         apply(history, 1, Leased, 1, b"a");
         apply(history, 2, Released, 1, b"a");
     }
+    apply(&left, 9, Released, 1, b"a");
     apply(&left, 49, Expired, 1, b"a");
     assert_eq!(ask(&left, &inside(), ALWAYS, 50), ["1 1-2 released"]);
     apply(&back, 9, Renewed, 1, b"a");
@@ -256,6 +257,23 @@ fn a_backup_neither_revives_a_fixed_lease_nor_undoes_a_later_renewal() {
     let (holdings, _) =
         history.holdings(&inside(), hours(70, 70), ((u64::MAX, 0), vec![shifted]), BEGIN).unwrap();
     assert_eq!(holdings.len(), 1, "{holdings:?}");
+}
+
+#[test]
+fn a_fixed_lease_that_has_run_out_counts_only_where_nothing_is_on_record() {
+    let folder = tempfile::tempdir().unwrap();
+    let history = open(folder.path(), None);
+    let over = entry(60, Expired, 1, b"a");
+    let over =
+        leasehold_proto::v1::Change { since_unix_ms: BEGIN, ..change(&over.changes[0], None, over.clocks) };
+    let ends = || {
+        let present = ((u64::MAX, 0), vec![over.clone()]);
+        let (holdings, _) = history.holdings(&inside(), ALWAYS, present, BEGIN + 70 * HOUR).unwrap();
+        holdings.iter().map(|held| (held.until_unix_ms - BEGIN) / HOUR).collect::<Vec<_>>()
+    };
+    assert_eq!(ends(), [60]);
+    apply(&history, 1, Leased, 1, b"a");
+    assert_eq!(ends(), [49]);
 }
 
 #[test]

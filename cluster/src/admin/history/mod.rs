@@ -116,10 +116,7 @@ pub(super) async fn act(
     let answer = access.call(async |mut store| store.find_holdings(request.clone()).await).await?;
     tell_missing(&answer.node, &answer.missing);
     tell_outages(&answer.outages);
-    if during.is_none() {
-        let (node, from) = (&answer.node, moment::text(answer.recorded_from_unix_ms));
-        output::tell(format_args!("note: the history of {node} begins at {from}"));
-    }
+    tell_beginning(&answer, during);
     if answer.more {
         output::tell(
             "warning: later holdings are left out, since there are too many: ask for a shorter span",
@@ -241,6 +238,19 @@ fn span_text(span: TimeSpan) -> String {
 fn tell_missing(node: &str, missing: &[TimeSpan]) {
     for gap in missing.iter().filter(|gap| gap.until_unix_ms.saturating_sub(gap.from_unix_ms) >= GAP_MIN_MS) {
         output::tell(format_args!("warning: {node} has no history {}", span_text(*gap)));
+    }
+}
+
+/// Of what was given before the history begins, it knows only what changed later or is still in force.
+fn tell_beginning(answer: &v1::FindHoldingsAnswer, during: Option<TimeSpan>) {
+    let (node, from) = (&answer.node, answer.recorded_from_unix_ms);
+    let begins = format!("the history of {node} begins at {}", moment::text(from));
+    if answer.holdings.iter().any(|holding| holding.from_unix_ms < from) {
+        output::tell(format_args!(
+            "warning: {begins}. A holding that began earlier is shown with the first port on record, and may have had another"
+        ));
+    } else if during.is_none() || answer.holdings.is_empty() {
+        output::tell(format_args!("note: {begins}, and may lack a fixed lease that was last renewed before"));
     }
 }
 

@@ -88,11 +88,11 @@ impl History {
         let db = self.db()?;
         for subject in &subjects {
             db.scan_of(subject, |change| {
-                if (change.at_unix_ms, change.index) > as_of {
-                    let prefix =
-                        |change: &v1::Change| change.holder.as_ref().and_then(|holder| holder.prefix.clone());
-                    present.retain(|old| prefix(old) != prefix(&change));
-                }
+                let is_newer = (change.at_unix_ms, change.index) > as_of;
+                // A lease that has run out adds nothing to a record of it, and its times have drifted with each outage.
+                present.retain(|old| {
+                    prefix(old) != prefix(&change) || !is_newer && old.kind() != v1::ChangeKind::Expired
+                });
                 holdings.take(change);
             })?;
         }
@@ -123,4 +123,8 @@ impl History {
         })?;
         Ok((changes, next))
     }
+}
+
+fn prefix(change: &v1::Change) -> Option<&v1::Prefix> {
+    change.holder.as_ref()?.prefix.as_ref()
 }

@@ -132,7 +132,8 @@ fn unindexed(replica: &Mutex<Replica>, question: &Question) -> Vec<u128> {
     }
 }
 
-/// The leases and registrations in force that a question is about, and the moment of the machine's last entry.
+/// The leases and registrations in force that a question is about, the fixed leases that have run out, and the moment of
+/// the machine's last entry.
 fn present(replica: &Replica, question: &Question, unindexed: &[u128]) -> ((u64, u64), Vec<v1::Change>) {
     let machine = &replica.machine;
     let network = machine.network().map(AsRef::as_ref);
@@ -147,14 +148,24 @@ fn present(replica: &Replica, question: &Question, unindexed: &[u128]) -> ((u64,
     };
     let is_asked = |duid: &Duid| !matches!(question, Question::Client(asked) if asked != duid);
     let reserved = addresses.iter().flat_map(|address| machine.reservations_at(Prefix::address(*address)));
-    let leases = reserved.filter_map(|reservation| machine.fixed_lease(reservation)).chain(leases);
-    let active = leases.filter(|lease| lease.state == LeaseState::Active && is_asked(&lease.binding.duid));
+    let fixed = reserved.filter_map(|reservation| {
+        let has_run_out = machine.fixed_lease(reservation)?.state == LeaseState::Expired;
+        Some((
+            if has_run_out { ChangeKind::Expired } else { ChangeKind::Renewed },
+            reservation.lease.clone()?,
+        ))
+    });
+    let leases = fixed.chain(leases.into_iter().map(|lease| (ChangeKind::Renewed, lease)));
+    let active =
+        leases.filter(|(_, lease)| lease.state == LeaseState::Active && is_asked(&lease.binding.duid));
     let registered = addresses.iter().filter_map(|address| machine.registration(*address));
     let registered = registered.filter(|registration| is_asked(&registration.duid));
-    let held = active.map(|lease| Held::Lease(Arc::clone(&lease), machine.pool(lease.pool).cloned()));
+    let held = active
+        .map(|(kind, lease)| (kind, Held::Lease(Arc::clone(&lease), machine.pool(lease.pool).cloned())));
+    let registered =
+        registered.map(|registration| (ChangeKind::Renewed, Held::Registration(Arc::clone(registration))));
     let clocks = replica.last_clocks().unwrap_or(Clocks { time: replica.time(), unix_ms: clock::unix_ms() });
-    let renewal =
-        |held| history::change(&Change { kind: ChangeKind::Renewed, held, frontend: None }, network, clocks);
-    let present = held.chain(registered.cloned().map(Held::Registration)).map(renewal);
+    let change = |(kind, held)| history::change(&Change { kind, held, frontend: None }, network, clocks);
+    let present = held.chain(registered).map(change);
     ((clocks.unix_ms, machine.applied().0), present.collect())
 }
