@@ -47,8 +47,9 @@ fn bits(text: &str) -> Vec<u8> {
     text.parse::<Ipv6Addr>().map(|ip| ip.octets().to_vec()).unwrap_or_default()
 }
 
-fn network() -> Arc<Network> {
+fn network(classes: Vec<v1::Class>) -> Arc<Network> {
     let mut wire = v1::Network {
+        classes,
         version: 1,
         links: vec![v1::Link {
             name: "lan".into(),
@@ -88,8 +89,12 @@ fn network() -> Arc<Network> {
     Arc::new(Network::from_wire(&wire).expect("the bench's configuration is sound"))
 }
 
-/// An engine that is loaded and owns two ranges of 65,536 addresses.
 fn engine() -> Engine {
+    engine_with(Vec::new())
+}
+
+/// An engine that is loaded and owns two ranges of 65,536 addresses.
+fn engine_with(classes: Vec<v1::Class>) -> Engine {
     let frontend = FrontendId::new("fe-a").expect("a name");
     let settings = Settings { frontend: frontend.clone(), hash_key: [3; 16], limits: Limits::default() };
     let mut engine = Engine::new(settings);
@@ -107,7 +112,7 @@ fn engine() -> Engine {
         index: LogIndex(10),
         resumed: false,
         applied_sequence: UpdateSeq(0),
-        network: Some(network()),
+        network: Some(network(classes)),
         supersedes: Epoch::NONE,
         draining: false,
         reconfigure_secret: None,
@@ -261,6 +266,27 @@ fn with_hosts(c: &mut Criterion) {
     group.finish();
 }
 
+/// The same messages, each judged by a hundred expressions of the usual kinds.
+fn with_expressions(c: &mut Criterion) {
+    let class = |n: usize| {
+        let test = match n % 5 {
+            0 => format!("substring(option[1].hex, 8, 3) == 0x{n:06x}"),
+            1 => format!("vendor-class[4491].data == 'model-{n}'"),
+            2 => format!("relay6[-1].option[18].hex == 'port-{n}' or option[15].exists"),
+            3 => format!("unknown and hexstring(duid.mac, ':') == '52:54:00:00:00:{n:02x}'"),
+            _ => format!("not member('c{}') and pkt6.msgtype == 11", n - 1),
+        };
+        v1::Class { name: format!("c{n}"), test, ..v1::Class::default() }
+    };
+    let mut engine = engine_with((0..100).map(class).collect());
+    let mut group = c.benchmark_group("hundred_expressions");
+    let solicits: Vec<_> = (0..CLIENTS).map(|n| message(msg::SOLICIT, n, false, None)).collect();
+    group.bench_function("solicit", |b| b.iter_custom(|rounds| cycle(&mut engine, &solicits, rounds)));
+    let renews = renews_of(&mut engine, 0..CLIENTS);
+    group.bench_function("renew", |b| b.iter_custom(|rounds| cycle(&mut engine, &renews, rounds)));
+    group.finish();
+}
+
 /// Gives clients their addresses, and returns their Renews.
 fn renews_of(engine: &mut Engine, clients: impl Iterator<Item = u32>) -> Vec<Vec<u8>> {
     let mut sink = Sink::default();
@@ -303,5 +329,5 @@ fn given(reply: &[u8]) -> [u8; 16] {
     lease.bits.to_be_bytes()
 }
 
-criterion_group!(benches, packet_path, with_hosts, admission);
+criterion_group!(benches, packet_path, with_expressions, with_hosts, admission);
 criterion_main!(benches);

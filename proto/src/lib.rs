@@ -6,6 +6,7 @@
 //! both stand on this crate and never import each other.
 
 pub mod convert;
+pub mod expression;
 pub mod histogram;
 pub mod host;
 pub mod identity;

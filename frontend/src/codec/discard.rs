@@ -87,6 +87,8 @@ discards! {
     RelayNotAllowed => "relay_not_allowed", "Relay-forwards are not accepted from there";
     /// A client that the configuration does not allow (SEC-10).
     ClientNotAllowed => "client_not_allowed", "policy does not allow this client";
+    /// The expressions of the classes need more steps for the message than it may cost (SEC-06).
+    TestsTooCostly => "tests_too_costly", "the tests of the classes cost too much for this message";
     /// The client or relay sends more messages than it may (SEC-01).
     RateLimited => "rate_limited", "the sender exceeds its message rate";
     /// No network configuration has come from the store yet.

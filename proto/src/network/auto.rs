@@ -31,6 +31,12 @@ const UNEVEN: i64 = 1_000;
 /// The cost of two or more too many.
 const LOPSIDED: i64 = 1_000_000;
 
+/// The name that the file has for a pool, or for the pool of which it is a part.
+#[must_use]
+pub fn written_name(pool: &str) -> &str {
+    pool.split('#').next().unwrap_or(pool)
+}
+
 /// Which frontends can be partners.
 pub struct Candidates<'a> {
     /// Frontends that may serve: listed, and not being drained.

@@ -48,7 +48,7 @@ impl Network {
     }
 
     /// Whether frontends of the first release would misread this network. They know only hosts with a DUID and options,
-    /// and only classes with at least one test.
+    /// and only classes that test fields, without a preference or limits.
     #[must_use]
     pub fn needs_hosts(&self) -> bool {
         let plain = |host: &v1::Host| {
@@ -56,7 +56,12 @@ impl Network {
             v1::Host { name, duid, options, ..Default::default() }
         };
         self.wire.hosts.iter().any(|host| *host != plain(host))
-            || self.classes.iter().any(|class| class.tests.is_empty())
+            || self.classes.iter().any(|class| {
+                class.tests.is_empty()
+                    || class.expression.is_some()
+                    || class.preference.is_some()
+                    || class.limits.is_some()
+            })
     }
 
     /// A link by its name.

@@ -186,10 +186,10 @@ impl Network {
         check::check_new(wire)
     }
 
-    /// Warnings for the author of the configuration: options that are accepted, but that clients ignore.
+    /// Warnings for the author of the configuration: options that clients ignore, and tests that never hold.
     #[must_use]
     pub fn warnings(&self) -> Vec<NetworkError> {
-        check::warnings(&self.wire)
+        check::warnings(self)
     }
 
     /// The Protobuf form, for the network and the disk.

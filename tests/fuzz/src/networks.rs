@@ -188,6 +188,17 @@ pub(crate) fn written(which: u8) -> v1::Network {
         }
         16 => {
             n.classes = vec![class("some", 0), v1::Class { drop: true, ..class("nobody", 1) }];
+            let tests = [
+                "hexstring(duid.mac, ':') + fqdn == relay6[*].option[18].hex or match('[a-z]+', user-class.data[*])",
+                "pool('p1') or substring(option[3][*].option[5].hex, 0, 16) in 2001:db8::/32 or vendor[9].option[1].exists",
+            ];
+            let by_expression = |(at, test): (usize, &str)| v1::Class {
+                name: format!("test-{at}"),
+                test: test.into(),
+                preference: Some(9),
+                ..v1::Class::default()
+            };
+            n.classes.extend(tests.into_iter().enumerate().map(by_expression));
             n.pools[1].classes = vec!["some".into()];
         }
         17 => {

@@ -74,6 +74,11 @@ pub(super) async fn apply(
     let wanted = request.network.clone().unwrap_or_default();
     let reserved = changed_reservations(in_force.as_ref().map_or(&[], |old| &old.hosts), &wanted.hosts);
     let planned = access.call(async |mut store| store.apply_network(request.clone()).await).await?;
+    if !planned.counts_changes && wanted.classes.iter().any(|class| !class.test.is_empty()) {
+        let message =
+            "the leader runs the first release, which would drop the `test` of a class: upgrade it first";
+        return Err(Failure::new(ExitKind::Refused, message));
+    }
     let mut change = AppliedView { left_out, ..AppliedView::of(&planned, how.dry_run) };
     let mut is_felt = !planned.changes.is_empty();
     if let Some(old) = &in_force {

@@ -31,7 +31,7 @@ fn lines(old: &Network, new: &Network, sessions: &[v1::FrontendInfo], pools: &[v
     let running: BTreeSet<&str> = open.map(|session| session.name.as_str()).collect();
     let mut active = BTreeMap::<&str, u64>::new();
     for pool in pools {
-        let whole = pool.name.split('#').next().unwrap_or_default();
+        let whole = leasehold_proto::network::auto::written_name(&pool.name);
         let count = pool.leases.iter().find(|count| count.state() == v1::LeaseState::Active);
         *active.entry(whole).or_default() += count.map_or(0, |count| count.count);
     }

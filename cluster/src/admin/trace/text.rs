@@ -45,6 +45,9 @@ fn event_block(event: &Event) -> String {
         fact(&format!("{} {}", ia.kind, ia.iaid), answered(ia));
     }
     fact("options", options(event));
+    for test in &event.tests {
+        fact("class", test.clone());
+    }
     for note in &event.notes {
         fact("note", note.clone());
     }

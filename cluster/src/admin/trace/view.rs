@@ -80,6 +80,7 @@ pub(super) struct Event {
     pub(super) options_sent: Vec<u32>,
     pub(super) options_left_out: Vec<u32>,
     pub(super) notes: Vec<String>,
+    pub(super) tests: Vec<String>,
 }
 
 /// A relay that forwarded the message, outermost first.
@@ -167,6 +168,7 @@ impl Event {
             options_sent: event.options_sent.clone(),
             options_left_out: event.options_left_out.clone(),
             notes: event.notes.iter().map(|note| safe(note)).collect(),
+            tests: event.tests.iter().map(|test| safe(test)).collect(),
         }
     }
 }

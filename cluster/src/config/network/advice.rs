@@ -109,7 +109,7 @@ pub(super) fn order(network: &Network, places: &[Places], problems: &Problems<'_
 pub(super) fn classes_without_tests(network: &Network, places: &[Places], problems: &Problems<'_>) {
     let named: BTreeSet<&String> = network.hosts.iter().flat_map(|host| &host.settings().classes).collect();
     for (class, place) in network.classes.iter().zip(places) {
-        if class.tests.is_empty() && !named.contains(&class.name) {
+        if !class.has_test() && !named.contains(&class.name) {
             let (at, path) = place.of_field("name");
             problems.warn(at, path, "has no test, so only hosts that list it in `classes` are members: for other clients add one, as vendor_class");
         }

@@ -1,13 +1,13 @@
 //! Reads classes of clients.
 
-use leasehold_proto::network::keys::CLASS;
+use leasehold_proto::network::keys::{CLASS, LIMITS, Notation};
 use leasehold_proto::options::octets_text;
 use leasehold_proto::v1;
 
 use super::identity::{
     colons, enterprise_text, link_layer_text, parse_duid, parse_enterprise, parse_link_layer,
 };
-use super::keys::read;
+use super::keys::{narrow, read, read_table, value};
 use super::place::Places;
 use super::values::{parse_hex_or_text, parse_ipv6};
 use super::{NetworkReader, advice};
@@ -69,7 +69,14 @@ impl NetworkReader {
         let mut class = v1::Class { name, tests: read_tests(&mut table), ..v1::Class::default() };
         // A test that could not be read counts, so that the class is not also reported as having none.
         self.incomplete |= has_test && class.tests.is_empty();
+        let written = |text: &str| match text.trim() {
+            "" => Err("is empty: leave it out".to_owned()),
+            text => Ok(text.to_owned()),
+        };
+        class.test = table.parsed("test", written).map(|test| test.value).unwrap_or_default();
         read(&mut table, CLASS, &mut class);
+        class.preference = value(&mut table, "preference", Notation::Number(0, 255)).map(narrow);
+        class.limits = read_table(table.table("limits"), LIMITS);
         class.options = self.read_options(table.table("options"), &mut places);
         table.done();
         self.classes.push(places);

@@ -26,7 +26,7 @@ limits = {}
 lifetimes = {}
 option = [{ name = "a", code = 65000, type = "string" }]
 options = { raw = {} }
-class = [{}]
+class = [{ limits = {} }]
 host = [{}]
 link = [{ limits = {}, lifetimes = {}, select = [{}] }]
 pool = [{}]
@@ -42,7 +42,7 @@ auto = {}
 const DOCUMENT: &str = include_str!("../../../../docs/network-file.md");
 
 /// The headings under which the document explains the keys of a table.
-const HEADINGS: [(&str, &str); 16] = [
+const HEADINGS: [(&str, &str); 17] = [
     ("timing", "[timing]"),
     ("server", "[server]"),
     ("limits", "Limits"),
@@ -50,6 +50,7 @@ const HEADINGS: [(&str, &str); 16] = [
     ("option", "[[option]]"),
     ("options", "Options"),
     ("class", "[[class]]"),
+    ("class.limits", "Limits"),
     ("host", "[[host]]"),
     ("link", "[[link]]"),
     ("link.limits", "Limits"),

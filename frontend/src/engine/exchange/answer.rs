@@ -5,7 +5,7 @@
 //! A Reply that has to wait for the commit is held.
 
 use super::claim::{Claimed, LinkAndServer};
-use super::classes::{Admitted, Sender, lifetimes_of};
+use super::classes::{Admitted, Classes, Sender, Standing, lifetimes_of, preference_of};
 use super::context::Context;
 use super::desk::{Desk, Handled, Occasion};
 use super::held::ReplyTerms;
@@ -21,6 +21,7 @@ use crate::codec::wire::opt;
 use crate::codec::{Discard, MessageKind, TemporaryIa};
 use crate::engine::leases::{Leases, NoLease};
 use crate::engine::{Cause, ReplySink};
+use leasehold_proto::network::auto::written_name;
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::words::{BindingKey, PoolId};
 use smallvec::SmallVec;
@@ -158,10 +159,14 @@ impl<S: ReplySink> Desk<'_, S> {
         {
             self.leases.note_refused(cx.ia_ref(ia));
         }
+        let with_late =
+            at.topology.classes.needs_pools.then(|| self.classes_by_pools(&cx, &plan, sender, admitted));
+        let classes = with_late.as_ref().unwrap_or(&admitted.classes);
+        cx.preference = preference_of(at.topology.network(), classes).unwrap_or(cx.relationship.preference);
         let pools = || pools_with_leases(&cx, self.leases, &plan);
         let of_host =
             cx.host.map(|host| &host.settings().options).filter(|own| !own.is_empty()).map(OptionSet::of);
-        let options = at.topology.options.of(at.link, &admitted.classes, of_host.as_ref(), pools);
+        let options = at.topology.options.of(at.link, classes, of_host.as_ref(), pools);
         let out = self.replies.begin();
         let written = reply::write_what_fits(&mut plan, &cx, &options, out);
         let left_out = written.map_err(|_| Discard::ReplyTooLong)?;
@@ -189,6 +194,26 @@ impl<S: ReplySink> Desk<'_, S> {
             _ => plan.is_to_ask_soon,
         };
         Ok(Handled::Answered { message_type: plan.message_type, cause, refuses })
+    }
+
+    /// The client's classes, with those that ask for the pools of its leases. These leases are on record by now, so a
+    /// message that costs too much is answered without such classes.
+    fn classes_by_pools(
+        &mut self,
+        cx: &Context<'_, '_>,
+        plan: &Plan,
+        sender: Sender<'_, '_>,
+        admitted: &Admitted,
+    ) -> Classes {
+        let network = cx.topology.network();
+        let pools = pools_with_leases(cx, self.leases, plan).into_iter().filter_map(|id| network.pool(id));
+        let pools: SmallVec<[&str; 4]> = pools.map(|pool| written_name(&pool.name)).collect();
+        let (interfaces, leased) = (self.local.interfaces(), Some((&admitted.classes[..], &pools[..])));
+        let standing = Standing { network, interfaces, link: cx.link, host: cx.host, leased };
+        cx.topology
+            .classes
+            .of(sender, standing, self.trace.event())
+            .unwrap_or_else(|_| admitted.classes.clone())
     }
 
     /// Tries this frontend's other relationships on the link, when the client's first one has too few leases for it.
@@ -247,6 +272,8 @@ impl<S: ReplySink> Desk<'_, S> {
                 .open_to(&admitted.classes, || message.oro.contains(opt::PD_EXCLUDE)),
             lifetimes: lifetimes_of(at.topology.network(), admitted),
             host: admitted.host.as_deref(),
+            limits: admitted.limits.as_ref(),
+            preference: 0,
             sole_server: at.topology.relationships_on(at.link) == 1,
             duid,
             client_hash: admitted.client_hash,

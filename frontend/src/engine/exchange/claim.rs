@@ -267,7 +267,8 @@ impl<S: ReplySink> Desk<'_, S> {
         let mut hash = self.exchange.message_hash;
         let mut any = false;
         for ia in message.ias.iter().filter(|ia| ends(ia.kind)) {
-            let name = IaRef { link, duid, kind: ia.kind, iaid: Iaid(ia.iaid), client_hash: None };
+            let name =
+                IaRef { link, duid, kind: ia.kind, iaid: Iaid(ia.iaid), client_hash: None, limits: None };
             for prefix in names(ia) {
                 let Some((version, valid_until)) = self.leases.version_of(name, prefix) else { continue };
                 any = true;

@@ -1,16 +1,19 @@
 //! Which classes a client belongs to: compares what the client and its relays say, octet for octet, with the
-//! configuration (SV-157).
+//! configuration, and has its expressions judged (SV-157).
 //!
 //! Owns the reading of each field. Does not know what follows from a class. If several relays say something of the
 //! client, the relay nearest to the client counts; a relay's address counts at every level. The work is bounded by the
 //! configuration and by the codec's bounds. Without configured classes there is no work, and up to four matching
 //! classes allocate nothing. Source: RFC 9915 §21.15, §21.16, RFC 5970 §3.3, RFC 4649, RFC 4580, RFC 6939.
 
-use crate::codec::{ClientMessage, RelayChain, RelayLevel};
-use crate::engine::Packet;
+use super::traced;
+use crate::codec::{ClientMessage, Discard, RelayChain, RelayLevel};
+use crate::engine::{Interface, Packet};
+use leasehold_proto::expression::{Facts, Judge, RelayFacts};
 use leasehold_proto::host::Host;
 use leasehold_proto::lifetimes::LifetimeWish;
-use leasehold_proto::network::{ClientField, ClientTest, Network};
+use leasehold_proto::network::{ClientField, ClientTest, Limits, Link, Network};
+use leasehold_proto::v1::TraceEvent;
 use smallvec::SmallVec;
 use std::sync::Arc;
 
@@ -23,6 +26,19 @@ pub(super) struct Admitted {
     pub(super) client_hash: u64,
     pub(super) host: Option<Arc<Host>>,
     pub(super) classes: Classes,
+    /// Its limits, if they are not those of its link.
+    pub(super) limits: Option<Limits>,
+}
+
+/// What the server knows of a client, beside its message.
+#[derive(Clone, Copy)]
+pub(super) struct Standing<'a> {
+    pub(super) network: &'a Network,
+    pub(super) interfaces: &'a [Interface],
+    pub(super) link: &'a Link,
+    pub(super) host: Option<&'a Host>,
+    /// Once its leases are chosen: the classes that were found before, and the names of the leases' pools.
+    pub(super) leased: Option<(&'a [usize], &'a [&'a str])>,
 }
 
 /// What is known of the sender of a message.
@@ -36,8 +52,10 @@ pub(super) struct Sender<'a, 'm> {
 /// The classes of a configuration, indexed for the packet path.
 #[derive(Debug)]
 pub(in crate::engine) struct ClassIndex {
-    /// By position of the class: its name and all tests that must hold, each with its values sorted.
-    tests: Vec<(String, Vec<ClientTest>)>,
+    /// By position of the class: all tests of fields that must hold, each with its values sorted.
+    tests: Vec<Vec<ClientTest>>,
+    /// Whether any class is judged only once the leases are chosen.
+    pub(super) needs_pools: bool,
 }
 
 impl ClassIndex {
@@ -49,25 +67,88 @@ impl ClassIndex {
             test
         };
         Self {
-            tests: network
-                .classes
-                .iter()
-                .map(|class| (class.name.clone(), class.tests.iter().map(sorted).collect()))
-                .collect(),
+            tests: network.classes.iter().map(|class| class.tests.iter().map(sorted).collect()).collect(),
+            needs_pools: network.classes.iter().any(|class| class.needs_pools),
         }
     }
 
     /// The classes of a client. A client without a Client ID has none: it gets only what every client gets (SV-351).
-    pub(super) fn of(&self, sender: Sender<'_, '_>, host: Option<&Host>) -> Classes {
+    #[inline]
+    pub(super) fn of(
+        &self,
+        sender: Sender<'_, '_>,
+        standing: Standing<'_>,
+        event: Option<&mut TraceEvent>,
+    ) -> Result<Classes, Discard> {
         if self.tests.is_empty() || sender.message.client_id.is_none() {
-            return Classes::new();
+            return Ok(Classes::new());
         }
-        let named = host.map_or(&[][..], |host| &host.settings().classes);
-        let is_member = |name, tests: &[ClientTest]| {
-            named.contains(name) || !tests.is_empty() && tests.iter().all(|test| passes(test, sender))
-        };
-        let members = self.tests.iter().enumerate().filter(|(_, (name, tests))| is_member(name, tests));
-        members.map(|(at, _)| at).collect()
+        self.judge(sender, standing, event)
+    }
+
+    fn judge(
+        &self,
+        sender: Sender<'_, '_>,
+        standing: Standing<'_>,
+        mut event: Option<&mut TraceEvent>,
+    ) -> Result<Classes, Discard> {
+        let levels = sender.relay.map(RelayChain::levels).unwrap_or_default();
+        let relays: SmallVec<[_; 2]> = levels.iter().map(relay_facts).collect();
+        let facts = facts(sender, &standing, &relays);
+        // Explanations have a judge of their own, so that a trace does not change what a message may cost.
+        let (mut judge, mut explainer) = (Judge::new(&facts), Judge::new(&facts));
+        let named = standing.host.map_or(&[][..], |host| &host.settings().classes);
+        for (at, (class, tests)) in standing.network.classes.iter().zip(&self.tests).enumerate() {
+            if class.needs_pools != standing.leased.is_some() {
+                judge
+                    .classes
+                    .extend(standing.leased.is_some_and(|(before, _)| before.contains(&at)).then_some(at));
+                continue;
+            }
+            let is_named = named.contains(&class.name);
+            let failed = tests.iter().find(|test| is_named || !passes(test, sender));
+            let expression = class.expression.as_ref().filter(|_| !is_named && failed.is_none());
+            let holds =
+                expression.map_or(Ok(failed.is_none() && !tests.is_empty()), |test| judge.holds(test));
+            let is_member = is_named || holds == Ok(true);
+            if let Some(event) = event.as_deref_mut() {
+                explainer.classes.clone_from(&judge.classes);
+                let parts = expression.map(|test| explainer.explain(test)).unwrap_or_default();
+                traced::class(event, class, is_member, (is_named, failed), parts);
+            }
+            holds.map_err(|_| Discard::TestsTooCostly)?;
+            judge.classes.extend(is_member.then_some(at));
+        }
+        Ok(judge.classes)
+    }
+}
+
+fn relay_facts<'m>(level: &RelayLevel<'m>) -> RelayFacts<'m> {
+    RelayFacts {
+        link_address: level.header.link_address.octets(),
+        peer_address: level.header.peer_address.octets(),
+        options: level.options.as_bytes(),
+    }
+}
+
+fn facts<'a>(
+    Sender { message, packet, .. }: Sender<'a, '_>,
+    standing: &Standing<'a>,
+    relays: &'a [RelayFacts<'a>],
+) -> Facts<'a> {
+    let interface = standing.interfaces.iter().find(|interface| interface.index == packet.interface_index);
+    Facts {
+        message_type: message.kind.to_wire(),
+        transaction_id: message.transaction_id.0,
+        options: message.options.as_bytes(),
+        relays,
+        interface: interface.map_or("", |interface| &interface.name),
+        source: packet.source.octets(),
+        destination: packet.destination.octets(),
+        len: packet.bytes.len(),
+        link: &standing.link.name,
+        is_known: standing.host.is_some(),
+        pools: standing.leased.map_or(&[], |(_, pools)| pools),
     }
 }
 
@@ -107,6 +188,17 @@ pub(super) fn lifetimes_of(network: &Network, Admitted { host, classes, .. }: &A
         wish.valid = wish.valid.or(class.valid);
     }
     wish
+}
+
+/// The limits of a client on its link, if any of its classes has some. For each limit, the first one that sets it wins.
+pub(super) fn limits_of(network: &Network, link: &Link, classes: &[usize]) -> Option<Limits> {
+    let said = classes.iter().rev().filter_map(|at| network.classes[*at].limits.as_ref());
+    said.fold(None, |limits, said| Some(limits.unwrap_or(link.limits).with(Some(said))))
+}
+
+/// The Preference of the first of these classes that has one.
+pub(super) fn preference_of(network: &Network, classes: &[usize]) -> Option<u8> {
+    classes.iter().find_map(|at| network.classes[*at].preference)
 }
 
 fn passes(test: &ClientTest, Sender { message, relay, packet }: Sender<'_, '_>) -> bool {

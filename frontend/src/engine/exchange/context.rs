@@ -16,7 +16,7 @@ use crate::engine::leases::{IaRef, KnownLease, Leases, NoLease};
 use leasehold_proto::host::Host;
 use leasehold_proto::lease::{LeaseExtra, RelayData};
 use leasehold_proto::lifetimes::LifetimeWish;
-use leasehold_proto::network::{Link, Relationship};
+use leasehold_proto::network::{Limits, Link, Relationship};
 use leasehold_proto::pool::Pool;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::words::{Iaid, PoolId, Prefix};
@@ -51,6 +51,10 @@ pub(super) struct Context<'a, 'm> {
     pub(super) host: Option<&'a Host>,
     /// Lifetimes that its host and its classes ask for.
     pub(super) lifetimes: LifetimeWish,
+    /// Its limits, if they are not those of its link.
+    pub(super) limits: Option<&'a Limits>,
+    /// The value of the Preference option, once the leases are chosen.
+    pub(super) preference: u8,
     /// No other relationship serves this link. So a lease that this relationship does not know is known to none.
     pub(super) sole_server: bool,
     /// The client's DUID; empty only for an Information-request without one.
@@ -90,6 +94,7 @@ impl<'a> Context<'a, '_> {
             kind: ia.kind,
             iaid: Iaid(ia.iaid),
             client_hash: Some(self.client_hash),
+            limits: self.limits,
         }
     }
 
@@ -131,7 +136,7 @@ impl<'a> Context<'a, '_> {
     /// As [`Context::extra`], but only if the link limits clients per port and so needs these fields before a lease is
     /// given (SEC-02). Otherwise `None`, which costs nothing.
     pub(super) fn extra_if_bounded(&self) -> Option<Arc<LeaseExtra>> {
-        if self.link.limits.bounds_ports() { self.extra() } else { None }
+        if self.limits.unwrap_or(&self.link.limits).bounds_ports() { self.extra() } else { None }
     }
 
     /// The link-address by which the client's relay is known. `None` without a relay, or if no relay gives a

@@ -8,7 +8,7 @@
 //! Owns the order of these steps. Messages and Replies that wait are the business of `later`. Input: packets; output:
 //! replies in the sink and counts. Invariant: a message gets at most one answer.
 
-use super::classes::{Admitted, Sender};
+use super::classes::{Admitted, Sender, Standing, limits_of};
 use super::link::{LocalNetwork, Location};
 use super::turn::Speaker;
 use super::{Exchange, access, host, legacy, link, reply, traced};
@@ -182,21 +182,24 @@ impl<'e, S: ReplySink> Desk<'e, S> {
         if let Some(host) = &host {
             self.trace.note(|| format!("the client is host `{}`", host.name));
         }
-        let classes = topology.classes.of(sender, host.as_deref());
-        self.trace.tell(|event| traced::classes(event, topology.network(), &classes));
+        let (network, link, interfaces) = (topology.network(), location.link(), self.local.interfaces());
+        let standing = Standing { network, interfaces, link, host: host.as_deref(), leased: None };
+        let classes = topology.classes.of(sender, standing, self.trace.event())?;
+        let limits = limits_of(network, link, &classes);
+        self.trace.tell(|event| traced::classes(event, network, &classes));
         access::check_client(topology, location.link, &classes, sender.message)?;
         if occasion == Occasion::Arrived {
-            let (exchange, link) = (&mut *self.exchange, location.link());
+            let exchange = &mut *self.exchange;
             access::check_rate(
                 &mut exchange.rates,
                 exchange.message_hash,
                 self.now,
-                (link.id, &link.limits),
+                (link.id, limits.as_ref().unwrap_or(&link.limits)),
                 sender,
                 speaker.hash,
             )?;
         }
-        Ok(Admitted { host, classes, client_hash: speaker.hash })
+        Ok(Admitted { host, classes, limits, client_hash: speaker.hash })
     }
 
     /// A message to this machine's own address is dropped, or answered with UseMulticast (SV-134, SV-135). A client

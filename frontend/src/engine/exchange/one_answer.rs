@@ -210,6 +210,7 @@ fn ias_of<'m>(link: LinkId, message: &'m ClientMessage<'_>) -> impl Iterator<Ite
         kind: ia.kind,
         iaid: Iaid(ia.iaid),
         client_hash: None,
+        limits: None,
     })
 }
 

@@ -26,8 +26,9 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
         leases.note_registration(RegistrationOutcome::OffLink, told.address, cx.link.id);
         return Err(Discard::RegistrationOffLink);
     }
+    let link = (cx.link.id, cx.limits.unwrap_or(&cx.link.limits));
     let valid = Lifetime::from_wire(told.valid_secs);
-    leases.register(cx.now, cx.link, cx.duid, told.address, valid, cx.extra()).map_err(
+    leases.register(cx.now, link, cx.duid, told.address, valid, cx.extra()).map_err(
         |reason| match reason {
             NoRegistration::Leased => Discard::RegistrationLeased,
             NoRegistration::TooMany => Discard::TooManyRegistrations,

@@ -116,7 +116,7 @@ fn write_message(
         out.option(opt::CLIENT_ID, client_id)?;
     }
     out.option(opt::SERVER_ID, cx.relationship.server_duid.as_bytes())?;
-    let preference = cx.relationship.preference;
+    let preference = cx.preference;
     if plan.message_type == msg::ADVERTISE && preference > 0 {
         out.option_u8(opt::PREFERENCE, preference)?;
     }

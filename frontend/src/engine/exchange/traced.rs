@@ -17,7 +17,7 @@ use crate::engine::Packet;
 use crate::engine::leases::{Leases, NoLease, Owner};
 use crate::engine::trace::{ARRIVED, TracedMessage, add_note};
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::network::{Link, Network, Relationship};
+use leasehold_proto::network::{Class, ClientTest, Link, Network, Relationship};
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::v1::{self, TraceEvent};
 use leasehold_proto::words::{LinkId, Prefix};
@@ -25,6 +25,13 @@ use leasehold_proto::words::{LinkId, Prefix};
 /// Options whose content the event shows in fields of its own, so they are missing from its list of codes.
 const STRUCTURE: [u16; 6] =
     [opt::CLIENT_ID, opt::SERVER_ID, opt::IA_NA, opt::IA_PD, opt::STATUS_CODE, opt::RAPID_COMMIT];
+
+/// The octets that the tests of all classes may take in an event. Why 16 KiB: a second's events fit into one message.
+const TESTS_LEN_MAX: usize = 16 << 10;
+const MORE_TESTS: &str = "later classes are not shown";
+/// How many tests of an expression are shown, and in how many characters. The last ones decide.
+const PARTS_MAX: usize = 12;
+const TEST_CHARS_MAX: usize = 1200;
 
 /// Begins the event of a message, if its client is traced.
 pub(super) fn begin<S>(desk: &mut Desk<'_, S>, packet: &Packet<'_>, occasion: &'static str) {
@@ -61,6 +68,40 @@ pub(super) fn classes(event: &mut TraceEvent, network: &Network, classes: &Class
     for at in classes {
         add_note(event, format!("class {}", network.classes[*at].name));
     }
+}
+
+/// Notes whether the client is in a class, and why: its host names the class, a test of a field `failed`, or the
+/// expression has these `parts`.
+pub(super) fn class(
+    event: &mut TraceEvent,
+    class: &Class,
+    is_member: bool,
+    (is_named, failed): (bool, Option<&ClientTest>),
+    mut parts: Vec<String>,
+) {
+    if event.tests.iter().map(String::len).sum::<usize>() >= TESTS_LEN_MAX {
+        if event.tests.last().is_some_and(|last| last != MORE_TESTS) {
+            event.tests.push(MORE_TESTS.to_owned());
+        }
+        return;
+    }
+    if parts.len() > PARTS_MAX {
+        let left_out = parts.len() - PARTS_MAX + 1;
+        parts.splice(..left_out, [format!("{left_out} tests")]);
+    }
+    let why = match failed {
+        _ if is_named => "its host names the class".to_owned(),
+        Some(test) => {
+            format!(
+                "its {} is none of the values",
+                test.field.as_str_name().replace("CLIENT_FIELD_", "").to_lowercase()
+            )
+        }
+        None if !class.has_test() => "the class has no test".to_owned(),
+        None if parts.is_empty() => "it has a value of each key".to_owned(),
+        None => parts.join("; ").chars().take(TEST_CHARS_MAX).collect(),
+    };
+    event.tests.push(format!("{}: {}, {why}", class.name, if is_member { "yes" } else { "no" }));
 }
 
 /// Notes the logical server to which the message is addressed.

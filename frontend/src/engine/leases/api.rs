@@ -23,6 +23,8 @@ pub struct IaRef<'a> {
     pub iaid: Iaid,
     /// The client's hash, if it was computed before ([`Leases::client_hash`](super::Leases::client_hash)).
     pub client_hash: Option<u64>,
+    /// The client's limits, if they are not those of its link.
+    pub limits: Option<&'a leasehold_proto::network::Limits>,
 }
 
 impl PartialEq for IaRef<'_> {

@@ -56,7 +56,7 @@ impl Leases {
     /// is noted for each link.
     #[cold]
     pub fn note_refused(&mut self, ia: IaRef<'_>) {
-        let max = self.network.limits(ia.link).leases_per_client;
+        let max = self.network.limits_of(ia).leases_per_client;
         let is_at_limit = self.records.counts_of_client(ia).is_some_and(|client| client.active() >= max);
         if is_at_limit && let Ok(duid) = Duid::new(ia.duid) {
             self.clients_at_limit.entry(ia.link).or_insert(ClientAtLimit { link: ia.link, duid, max });
@@ -101,7 +101,7 @@ impl Leases {
 
     /// Whether a new lease for this IA would exceed the limit of its link, its client, or its port.
     pub(super) fn has_no_room(&self, ia: IaRef<'_>, wanted: &Wanted<'_>) -> bool {
-        let limits = self.network.limits(ia.link);
+        let limits = self.network.limits_of(ia);
         self.records.crowd_on(ia.link).leases >= wanted.limit_correction.of(limits.leases_per_link)
             || self.exceeds(&limits, ia, wanted)
     }
@@ -109,7 +109,7 @@ impl Leases {
     /// Whether a lease that the client claims would exceed the limit of the client or of its port. A full link does
     /// not matter, since a known client keeps its lease.
     pub(super) fn has_too_many(&self, ia: IaRef<'_>, wanted: &Wanted<'_>) -> bool {
-        self.exceeds(&self.network.limits(ia.link), ia, wanted)
+        self.exceeds(&self.network.limits_of(ia), ia, wanted)
     }
 
     fn exceeds(&self, limits: &Limits, ia: IaRef<'_>, wanted: &Wanted<'_>) -> bool {

@@ -22,6 +22,8 @@ pub(super) struct OwnNetwork {
     own: PoolIndex,
     /// The limits of each link (SEC-02).
     limits: BTreeMap<LinkId, Limits>,
+    /// What classes say in their place, with the defaults for the rest.
+    of_classes: Vec<Limits>,
     extend_every: Duration,
 }
 
@@ -31,6 +33,7 @@ impl Default for OwnNetwork {
             network: None,
             own: PoolIndex::default(),
             limits: BTreeMap::new(),
+            of_classes: Vec::new(),
             extend_every: EXTEND_AT_MOST,
         }
     }
@@ -43,6 +46,8 @@ impl OwnNetwork {
         });
         let shortest = self.own.pools(&network).map(|pool| pool.autonomy).min().unwrap_or(Duration::MAX);
         self.limits = network.links.iter().map(|link| (link.id, link.limits)).collect();
+        let said = network.classes.iter().filter_map(|class| class.limits.as_ref());
+        self.of_classes = said.map(|said| Limits::default().with(Some(said))).collect();
         self.extend_every = (shortest / EXTEND_SHARE).min(EXTEND_AT_MOST);
         self.network = Some(network);
     }
@@ -80,9 +85,14 @@ impl OwnNetwork {
         self.limits.get(&link).copied().unwrap_or_default()
     }
 
-    /// The limits of all links.
+    /// The limits of the client that has this IA.
+    pub(super) fn limits_of(&self, ia: super::IaRef<'_>) -> Limits {
+        ia.limits.copied().unwrap_or_else(|| self.limits(ia.link))
+    }
+
+    /// The limits of all links and classes.
     pub(super) fn all_limits(&self) -> impl Iterator<Item = &Limits> {
-        self.limits.values()
+        self.limits.values().chain(&self.of_classes)
     }
 
     /// The relationships in which this frontend is a partner and that have pools.

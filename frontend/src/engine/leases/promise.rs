@@ -152,7 +152,7 @@ impl Leases {
     /// as many addresses there as its limit allows (SEC-02), the lease is only released, and the client does not get
     /// this address again. False if the lease is not this IA's, or if the session was closed.
     pub fn decline(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
-        let limit = self.network.limits(ia.link).declines_per_client;
+        let limit = self.network.limits_of(ia).declines_per_client;
         let is_held = self.version_of(ia, prefix).is_some();
         if is_held
             && let Some(pool) = self.network.pool_of(prefix)

@@ -1,7 +1,7 @@
 //! Rules for classes, and the selectors by which relays choose a link.
 
 use super::options::options;
-use super::{Checker, Item, check_name};
+use super::{Checker, Item, check_name, expressions};
 use crate::convert;
 use crate::lifetimes::LifetimeWish;
 use crate::network::{Class, ClientField, ClientTest, LinkSelector};
@@ -36,8 +36,26 @@ pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
         let said = class.lifetimes.unwrap_or_default();
         let wish = |secs: u32| (secs != 0).then(|| Lifetime::from_wire(secs));
         let lifetimes = LifetimeWish { preferred: wish(said.preferred_secs), valid: wish(said.valid_secs) };
-        out.push(Class { name: class.name.clone(), tests, options, lifetimes, drop: class.drop });
+        let preference = class.preference.and_then(|preference| u8::try_from(preference).ok());
+        if preference.is_some() != class.preference.is_some() {
+            c.fail(item, "preference", "is from 0 to 255");
+        }
+        if class.limits.is_some_and(|limits| limits.leases_per_link.is_some()) {
+            c.fail(item, "limits", "has `leases_per_link`, which counts all clients: write it for the link");
+        }
+        out.push(Class {
+            name: class.name.clone(),
+            tests,
+            expression: None,
+            needs_pools: false,
+            options,
+            lifetimes,
+            drop: class.drop,
+            preference,
+            limits: class.limits,
+        });
     }
+    expressions::read(c, wire, &mut out);
     out
 }
 

@@ -2,6 +2,7 @@
 
 mod acceptance;
 mod clients;
+mod expressions;
 pub(super) mod hosts;
 mod lifetimes;
 mod links;
@@ -15,7 +16,6 @@ mod relationships;
 mod tests;
 
 pub(crate) use options::values as option_values;
-pub(super) use options_since::warnings;
 pub(super) use pools::MCLT_SECS_MAX;
 pub use pools::stored_pool;
 
@@ -208,7 +208,11 @@ pub(super) fn check_new(wire: &v1::Network) -> Result<Network, Vec<NetworkError>
         return Err(c.errors);
     }
     acceptance::check(&mut c, wire);
-    match check(wire) {
+    let checked = check(wire);
+    if let Ok(network) = &checked {
+        expressions::check_names(&mut c, network);
+    }
+    match checked {
         Ok(network) if c.errors.is_empty() => Ok(network),
         checked => {
             let others = lifetimes::without_followers(wire, &c.errors, checked.err().unwrap_or_default());
@@ -216,6 +220,11 @@ pub(super) fn check_new(wire: &v1::Network) -> Result<Network, Vec<NetworkError>
             Err(c.errors)
         }
     }
+}
+
+/// What is accepted, and hardly meant.
+pub(super) fn warnings(network: &Network) -> Vec<NetworkError> {
+    options_since::warnings(&network.wire).into_iter().chain(expressions::warnings(network)).collect()
 }
 
 /// The number of an item. If it has none yet, its place in the file, counted from 1.

@@ -27,7 +27,7 @@ pub(super) fn check(c: &mut Checker, wire: &v1::Network) {
 }
 
 /// Warnings about options that may be configured, but that clients ignore.
-pub(in crate::network) fn warnings(wire: &v1::Network) -> Vec<NetworkError> {
+pub(super) fn warnings(wire: &v1::Network) -> Vec<NetworkError> {
     let dictionary = Dictionary::new(&wire.definitions).unwrap_or_default();
     let warnings = all_options(wire).filter_map(|(item, i, option)| {
         let message = dictionary.warning(option.code, &option.data)?;

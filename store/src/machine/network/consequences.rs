@@ -48,8 +48,15 @@ impl Machine {
     /// The classes whose tests stay as they are.
     fn same_classes<'w>(&self, new: &'w v1::Network) -> BTreeSet<&'w str> {
         let old = self.network.iter().flat_map(|network| &network.to_wire().classes);
-        let old: BTreeMap<&str, _> = old.map(|class| (class.name.as_str(), &class.tests)).collect();
-        let same = new.classes.iter().filter(|class| old.get(class.name.as_str()) == Some(&&class.tests));
+        let old: BTreeMap<&str, _> =
+            old.map(|class| (class.name.as_str(), (&class.tests, &class.test))).collect();
+        let mut has_changed = false;
+        let same = new.classes.iter().filter(|class| {
+            let is_same = old.get(class.name.as_str()) == Some(&(&class.tests, &class.test));
+            has_changed |= !is_same;
+            // An expression may ask for an earlier class.
+            is_same && !(has_changed && class.test.contains("member"))
+        });
         same.map(|class| class.name.as_str()).collect()
     }
 

@@ -41,7 +41,7 @@ pub(super) fn need_frontends_with_hosts(replica: &Replica) -> Result<(), Status>
         return Ok(());
     }
     Err(Status::failed_precondition(format!(
-        "frontends of an older release know neither such hosts nor classes without a test: upgrade {} first",
+        "frontends of an older release know neither such hosts nor such classes: upgrade {} first",
         words::listed(&Vec::from_iter(older))
     )))
 }

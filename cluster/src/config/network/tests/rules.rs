@@ -116,3 +116,34 @@ fn a_class_without_a_test_is_warned_of_unless_a_host_lists_it() {
     assert!(told("")[0].message.starts_with("has no test"));
     assert_eq!(told("[[host]]\nname = 'h'\ninterface_id = 'p'\nclasses = ['c']\n"), []);
 }
+
+#[test]
+fn sv_157_a_class_with_an_expression_reads_back_and_its_mistakes_have_their_lines() {
+    let class = |rest: &str| format!("[[class]]\nname = \"c\"\n{rest}\n{LEAST}");
+    let config = read(&class(
+        "test = '''link('lan') and\n match('a\\.b', fqdn)'''\npreference = 0\nlimits = { leases_per_client = 2 }",
+    ));
+    let written = network_toml(&config.network).unwrap();
+    assert_eq!(read(&written).network.to_wire(), config.network.to_wire(), "{written}");
+    assert_eq!(config.network.classes[0].preference, Some(0));
+    for (rest, words) in [
+        ("test = \" \"", "n.toml:3: class[1].test: is empty"),
+        ("test = \"known or\"", "n.toml:3: class[1].test: at its end"),
+        ("test = \"member('c')\"", "no class `c` stands before this one"),
+        ("test = \"link('wan') or pool('p')\"", "n.toml:3: class[1].test: there is no link `wan`"),
+        ("test = \"pool('p')\"\ndrop = true", "may have only `options` and `preference`"),
+        (
+            "test = \"known\"\nlimits = { leases_per_link = 5 }",
+            "n.toml:4: class[1].limits: has `leases_per_link`",
+        ),
+        (
+            "test = \"pool('p')\"\n[[link]]\nname = \"l\"\nclasses = [\"c\"]",
+            "n.toml:6: link[1].classes: has `c`",
+        ),
+    ] {
+        let told = errors(&class(rest));
+        assert!(told.contains(words), "{told}");
+    }
+    let warnings = read(&class("test = \"pkt6.msgtype == '1'\"")).network.warnings();
+    assert!(warnings[0].to_string().starts_with("class[1].test: can never hold"), "{warnings:?}");
+}

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::*;
 
 /// The tables of a file, each by its path in the schema and as a text that has the reader report an unknown key in it.
-const TABLES: [(&str, &str); 19] = [
+const TABLES: [(&str, &str); 20] = [
     ("", ""),
     ("timing", "[timing]"),
     ("server", "[server]"),
@@ -16,6 +16,7 @@ const TABLES: [(&str, &str); 19] = [
     ("class", "[[class]]"),
     ("host", "[[host]]"),
     ("link", "[[link]]"),
+    ("class.limits", "[[class]]\n[class.limits]"),
     ("link.limits", "[[link]]\n[link.limits]"),
     ("link.lifetimes", "[[link]]\n[link.lifetimes]"),
     ("link.select", "[[link]]\n[[link.select]]"),

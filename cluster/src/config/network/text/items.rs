@@ -23,8 +23,14 @@ pub(super) struct ClassText {
     name: String,
     #[serde(flatten)]
     tests: toml::Table,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    test: String,
     #[serde(flatten)]
     values: KeyValues,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preference: Option<u32>,
+    #[serde(skip_serializing_if = "KeyValues::is_empty")]
+    limits: KeyValues,
     #[serde(skip_serializing_if = "OptionsText::is_empty")]
     options: OptionsText,
 }
@@ -34,6 +40,9 @@ impl ClassText {
         Self {
             tests: wire.tests.iter().filter_map(test).collect(),
             values: KeyValues::of(CLASS, &mut wire),
+            test: wire.test,
+            preference: wire.preference,
+            limits: KeyValues::sorted(LIMITS, &mut wire.limits.unwrap_or_default()),
             options: OptionsText::of(dictionary, wire.options.as_ref()),
             name: wire.name,
         }

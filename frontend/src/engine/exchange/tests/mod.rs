@@ -13,6 +13,7 @@ mod classes;
 mod commit_wait;
 mod confirm_information;
 mod corners;
+mod expressions;
 mod fixed;
 mod fixed_among_servers;
 mod forgetful;

@@ -300,6 +300,34 @@ fn sv_157_sec_01_the_classes_of_a_client_are_told_and_that_it_sends_too_much() {
 }
 
 #[test]
+fn sv_157_each_test_of_each_class_is_told_with_its_outcome_within_a_bound() {
+    let class =
+        |name: &str, test: &str| v1::Class { name: name.into(), test: test.into(), ..v1::Class::default() };
+    let other = v1::ClientTest { field: v1::ClientField::UserClass.into(), values: vec![b"x".to_vec()] };
+    let mut classes = vec![
+        class("late", "pool('a1')"),
+        class("asks", "known or pkt6.msgtype == 1"),
+        v1::Class { tests: vec![other], ..class("keyed", "unknown") },
+    ];
+    let told = |classes: &[v1::Class]| {
+        let wire = v1::Network { classes: classes.to_vec(), ..network() };
+        let mut lab = traced(Lab::with("fe-a", wire), vec![filter(1, duid(DUID))]);
+        lab.send(Msg::solicit().na(1, &[])).expect("an Advertise");
+        one(&mut lab).tests
+    };
+    assert_eq!(
+        told(&classes),
+        [
+            "asks: yes, `known` is false; `pkt6.msgtype == 1` is true for 0x00000001",
+            "keyed: no, its user_class is none of the values",
+            "late: yes, `pool('a1')` is true"
+        ]
+    );
+    classes.extend((0..1000).map(|n| class(&format!("c{n}"), "known")));
+    assert_eq!(told(&classes).last().expect("told"), "later classes are not shown");
+}
+
+#[test]
 fn sv_305_sec_02_why_an_ia_gets_nothing_is_told() {
     let told = |change: &dyn Fn(&mut v1::Network), message: Msg| {
         let mut wire = network();

@@ -252,7 +252,14 @@ impl<'a> IaRef<'a> {
     /// The IA of a binding, borrowed.
     #[must_use]
     pub fn of(key: &'a BindingKey) -> Self {
-        Self { link: key.link, duid: key.duid.as_bytes(), kind: key.kind, iaid: key.iaid, client_hash: None }
+        Self {
+            link: key.link,
+            duid: key.duid.as_bytes(),
+            kind: key.kind,
+            iaid: key.iaid,
+            client_hash: None,
+            limits: None,
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use crate::engine::leases::ranges::Vacancy;
 use crate::engine::leases::{Leases, NoRegistration, RegistrationOutcome};
 use leasehold_proto::lease::LeaseExtra;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::network::Link;
+use leasehold_proto::network::Limits;
 use leasehold_proto::registration::{Registration, RegistrationUpdate};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::words::{BindingKey, Duid, IaKind, LinkId, Prefix, RangeId};
@@ -34,7 +34,7 @@ impl Leases {
     pub fn register(
         &mut self,
         now: LocalTime,
-        link: &Link,
+        (link, limits): (LinkId, &Limits),
         duid: &[u8],
         address: u128,
         valid: Lifetime,
@@ -45,17 +45,17 @@ impl Leases {
             return Err(NoRegistration::NotNow);
         }
         let now = self.cluster_time_at_most(now).ok_or(NoRegistration::NotNow)?;
-        let is_anothers = |lease| !self.is_delegated_to(lease, link.id, duid);
+        let is_anothers = |lease| !self.is_delegated_to(lease, link, duid);
         if self.leases_covering(address).any(is_anothers)
             || self.records.reservations.get(Prefix::address(address)).is_some()
         {
-            self.note_registration(RegistrationOutcome::Leased, address, link.id);
+            self.note_registration(RegistrationOutcome::Leased, address, link);
             return Err(NoRegistration::Leased);
         }
         let duid = Duid::new(duid).map_err(|_| NoRegistration::NotNow)?;
         let known = self.records.registered.get(address);
         let is_in_force = known.is_some_and(|entry| entry.valid_until > ClusterTime::ZERO);
-        let is_theirs = known.is_some_and(|entry| entry.duid == duid && entry.link == link.id) && is_in_force;
+        let is_theirs = known.is_some_and(|entry| entry.duid == duid && entry.link == link) && is_in_force;
         let valid_until = now.after_lifetime(valid);
         if valid == Lifetime::ZERO && !is_theirs {
             // There is no registration to end. For the client the result is the same.
@@ -67,15 +67,15 @@ impl Leases {
         }
         let is_anothers = known.is_some_and(|entry| entry.duid != duid && entry.valid_until > now);
         match (is_anothers, is_theirs) {
-            (true, _) => self.note_registration(RegistrationOutcome::TakenOver, address, link.id),
-            (false, false) => self.note_registration(RegistrationOutcome::Registered, address, link.id),
+            (true, _) => self.note_registration(RegistrationOutcome::TakenOver, address, link),
+            (false, false) => self.note_registration(RegistrationOutcome::Registered, address, link),
             // The client has repeated its registration, which is not worth a note.
             (false, true) => {}
         }
         if !is_theirs {
-            self.make_room_for_registration(link, &duid)?;
+            self.make_room_for_registration(link, limits, &duid)?;
         }
-        let update = RegistrationUpdate { address, link: link.id, duid, valid_until, extra };
+        let update = RegistrationUpdate { address, link, duid, valid_until, extra };
         self.change_registration(address, |registered| registered.put(&update));
         Ok(())
     }
@@ -85,12 +85,17 @@ impl Leases {
     /// use stays on record.
     ///
     /// Errors: the limit allows no registrations at all.
-    fn make_room_for_registration(&mut self, link: &Link, duid: &Duid) -> Result<(), NoRegistration> {
+    fn make_room_for_registration(
+        &mut self,
+        link: LinkId,
+        limits: &Limits,
+        duid: &Duid,
+    ) -> Result<(), NoRegistration> {
         let registered = &self.records.registered;
-        let max = link.limits.leases_per_client.saturating_mul(TIMES_LEASES) as usize;
+        let max = limits.leases_per_client.saturating_mul(TIMES_LEASES) as usize;
         let is_bounded = max < REGISTRATIONS_MAX;
-        let oldest = if is_bounded && registered.of_client(link.id, duid).take(max).count() == max {
-            registered.of_client(link.id, duid).next()
+        let oldest = if is_bounded && registered.of_client(link, duid).take(max).count() == max {
+            registered.of_client(link, duid).next()
         } else if registered.len() >= REGISTRATIONS_MAX {
             registered.oldest()
         } else {

@@ -1,0 +1,137 @@
+//! Reads the words, signs and literals of an expression.
+
+use std::net::IpAddr;
+use std::str::FromStr;
+
+use super::ParseError;
+
+/// A place in the text. After each step it stands behind the white space that follows.
+#[derive(Clone, Copy)]
+pub(super) struct Cursor<'t> {
+    text: &'t str,
+    pub(super) at: usize,
+    /// Where the last thing that was read ends.
+    pub(super) end: usize,
+}
+
+impl<'t> Cursor<'t> {
+    pub(super) fn new(text: &'t str) -> Self {
+        let mut cursor = Self { text, at: 0, end: 0 };
+        cursor.advance(0);
+        cursor
+    }
+
+    pub(super) fn rest(&self) -> &'t str {
+        &self.text[self.at..]
+    }
+
+    fn advance(&mut self, len: usize) {
+        self.end = self.at + len;
+        self.at = self.text.len() - self.text[self.end..].trim_start().len();
+    }
+
+    /// The characters that come next and are of one kind.
+    pub(super) fn run(&self, is: impl Fn(char) -> bool) -> &'t str {
+        self.rest().split(|c| !is(c)).next().unwrap_or_default()
+    }
+
+    /// The word that comes next.
+    pub(super) fn word(&self) -> &'t str {
+        self.run(|c| c.is_ascii_alphanumeric() || c == '-' || c == '_')
+    }
+
+    /// Takes this word or sign, if it comes next.
+    pub(super) fn eat(&mut self, wanted: &str) -> bool {
+        let is_word = wanted.starts_with(char::is_alphabetic);
+        let is_next = if is_word { self.word() == wanted } else { self.rest().starts_with(wanted) };
+        if is_next {
+            self.advance(wanted.len());
+        }
+        is_next
+    }
+
+    pub(super) fn expect(&mut self, wanted: &str) -> Result<(), ParseError> {
+        if self.eat(wanted) { Ok(()) } else { Err(self.expected(&format!("`{wanted}`"))) }
+    }
+
+    /// Takes the one of these words or signs that comes next.
+    pub(super) fn one_of<T: Clone>(&mut self, choices: &[(&str, T)]) -> Option<T> {
+        choices.iter().find(|(word, _)| self.eat(word)).map(|(_, meaning)| meaning.clone())
+    }
+
+    /// Takes a dot and one of these words.
+    pub(super) fn field<T: Clone>(&mut self, choices: &[(&str, T)]) -> Result<T, ParseError> {
+        let found = if self.eat(".") { self.one_of(choices) } else { None };
+        found.ok_or_else(|| {
+            let words: Vec<String> = choices.iter().map(|(word, _)| format!("`.{word}`")).collect();
+            self.expected(&words.join(" or "))
+        })
+    }
+
+    /// Takes this text, if it has a meaning.
+    pub(super) fn take<T>(&mut self, text: &str, meaning: Option<T>, what: &str) -> Result<T, ParseError> {
+        let meaning = meaning.ok_or_else(|| self.expected(what))?;
+        self.advance(text.len());
+        Ok(meaning)
+    }
+
+    pub(super) fn number<T: FromStr>(&mut self, what: &str) -> Result<T, ParseError> {
+        let word = self.word();
+        self.take(word, word.parse().ok(), what)
+    }
+
+    /// Takes text between single quotes.
+    pub(super) fn quoted(&mut self) -> Result<&'t str, ParseError> {
+        let Some(inside) = self.rest().strip_prefix('\'') else {
+            return Err(self.expected("text in single quotes"));
+        };
+        let (text, _) = inside.split_once('\'').ok_or_else(|| self.error("this quote is never closed"))?;
+        self.advance(text.len() + 2);
+        Ok(text)
+    }
+
+    /// Takes text, hexadecimal octets, an address or a number, if one comes next.
+    pub(super) fn literal(&mut self) -> Result<Option<Vec<u8>>, ParseError> {
+        let (word, address) = (self.word(), self.run(|c| c.is_ascii_hexdigit() || c == ':' || c == '.'));
+        Ok(Some(if self.rest().starts_with('\'') {
+            self.quoted()?.as_bytes().to_vec()
+        } else if let Some(digits) = word.strip_prefix("0x").or_else(|| word.strip_prefix("0X")) {
+            self.take(word, hex(digits), "0x with hexadecimal digits")?
+        } else if address.contains(':')
+            || address.contains('.') && word.starts_with(|c: char| c.is_ascii_digit())
+        {
+            match self.take(
+                address,
+                address.parse().ok(),
+                "an IP address (write a hardware address as 0x525400123456)",
+            )? {
+                IpAddr::V4(address) => address.octets().to_vec(),
+                IpAddr::V6(address) => address.octets().to_vec(),
+            }
+        } else if word.starts_with(|c: char| c.is_ascii_digit() || c == '-') {
+            self.number::<u32>("a number from 0 to 4294967295")?.to_be_bytes().to_vec()
+        } else {
+            return Ok(None);
+        }))
+    }
+
+    pub(super) fn expected(&self, what: &str) -> ParseError {
+        self.error(format!("{what} must come here"))
+    }
+
+    pub(super) fn error(&self, message: impl Into<String>) -> ParseError {
+        let near: String = self.rest().lines().next().unwrap_or_default().chars().take(24).collect();
+        let place = match self.text[..self.at].chars().count() + 1 {
+            _ if near.is_empty() => "at its end".to_owned(),
+            column => format!("at character {column}, `{}`", near.trim_end()),
+        };
+        ParseError { place, message: message.into() }
+    }
+}
+
+/// An odd number of digits has a zero before it.
+fn hex(digits: &str) -> Option<Vec<u8>> {
+    let digits: Vec<u32> = digits.chars().map(|digit| digit.to_digit(16)).collect::<Option<_>>()?;
+    let octets = digits.rchunks(2).rev().map(|pair| pair.iter().fold(0, |octet, digit| octet << 4 | digit));
+    octets.map(|octet| u8::try_from(octet).ok()).collect::<Option<_>>().filter(|_| !digits.is_empty())
+}

@@ -1,0 +1,182 @@
+//! Reads what an expression asks of a message: options, relays, the DUID and the datagram.
+
+use super::super::names::{self, CLIENT_FQDN, CLIENT_ID, USER_CLASS, VENDOR_CLASS, VENDOR_OPTS};
+use super::super::tree::{Atom, DuidPart, Function, PacketField, Part, Path, Root, Step, Value};
+use super::ParseError;
+use super::cursor::Cursor;
+use crate::words::did_you_mean;
+
+/// The most options inside each other.
+const STEPS_MAX: usize = 8;
+
+pub(super) enum Field {
+    Value(Value),
+    Exists(Atom),
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Then {
+    Option,
+    Exists,
+    Hex,
+    Text,
+    Part(Part),
+}
+
+const AFTER_OPTION: [(&str, Then); 4] =
+    [("hex", Then::Hex), ("text", Then::Text), ("exists", Then::Exists), ("option", Then::Option)];
+
+/// Reads a field, if one begins here.
+pub(super) fn field(c: &mut Cursor<'_>) -> Result<Option<Field>, ParseError> {
+    let of = |code, part| Path { root: Root::Message, steps: vec![Step::first(code)], part };
+    let (word, start) = (c.word(), *c);
+    c.eat(word);
+    let value = match word {
+        "option" => {
+            return options(c, Path { root: Root::Message, steps: Vec::new(), part: Part::Data }).map(Some);
+        }
+        "relay6" => return relay(c).map(Some),
+        "vendor" | "vendor-class" => {
+            return vendor(c, of(if word == "vendor" { VENDOR_OPTS } else { VENDOR_CLASS }, Part::Data))
+                .map(Some);
+        }
+        "user-class" => return items(c, of(USER_CLASS, Part::Data), 0).map(Some),
+        "fqdn" => Value::call(Function::NameText, Value::Found(of(CLIENT_FQDN, Part::Name))),
+        "duid" if !c.rest().starts_with('.') => Value::Found(of(CLIENT_ID, Part::Data)),
+        "duid" => {
+            let part = c.field(&[
+                ("type", DuidPart::Type),
+                ("hwtype", DuidPart::HardwareType),
+                ("time", DuidPart::Time),
+                ("mac", DuidPart::LinkLayer),
+                ("enterprise", DuidPart::Enterprise),
+                ("id", DuidPart::Identifier),
+            ])?;
+            let value = Value::Found(of(CLIENT_ID, Part::Duid(part)));
+            let is_short = matches!(part, DuidPart::Type | DuidPart::HardwareType);
+            if is_short { Value::call(Function::Widen, value) } else { value }
+        }
+        "pkt" => Value::Packet(c.field(&[
+            ("iface", PacketField::Interface),
+            ("src", PacketField::Source),
+            ("dst", PacketField::Destination),
+            ("len", PacketField::Length),
+        ])?),
+        "pkt6" => Value::Packet(
+            c.field(&[("msgtype", PacketField::MessageType), ("transid", PacketField::TransactionId)])?,
+        ),
+        "pkt4" | "relay4" => {
+            return Err(start.error(format!("`{word}` is of DHCPv4: write pkt6, relay6 or duid.mac")));
+        }
+        _ => {
+            *c = start;
+            return Ok(None);
+        }
+    };
+    Ok(Some(Field::Value(value)))
+}
+
+/// Reads `[NUMBER]`, or `[*]` as `None`.
+fn number_or_each<T: std::str::FromStr>(c: &mut Cursor<'_>, what: &str) -> Result<Option<T>, ParseError> {
+    c.expect("[")?;
+    let number = if c.eat("*") { None } else { Some(c.number(what)?) };
+    c.expect("]")?;
+    Ok(number)
+}
+
+fn relay(c: &mut Cursor<'_>) -> Result<Field, ParseError> {
+    let level = number_or_each(c, "the level of a relay (0 is next to the server, -1 next to the client)")?;
+    let path = Path { root: level.map_or(Root::EachRelay, Root::Relay), steps: Vec::new(), part: Part::Data };
+    match c.field(&[
+        ("option", Then::Option),
+        ("linkaddr", Then::Part(Part::LinkAddress)),
+        ("peeraddr", Then::Part(Part::PeerAddress)),
+        ("exists", Then::Exists),
+    ])? {
+        Then::Option => options(c, path),
+        Then::Part(part) => Ok(Field::Value(Value::Found(Path { part, ..path }))),
+        _ => Ok(Field::Exists(Atom::Exists(path))),
+    }
+}
+
+/// As in Kea, `*` and 0 stand for the first instance, whatever its enterprise.
+fn vendor(c: &mut Cursor<'_>, mut path: Path) -> Result<Field, ParseError> {
+    if c.rest().starts_with('.') {
+        let part = c.field(&[("enterprise", Part::Enterprise)])?;
+        return Ok(Field::Value(Value::Found(Path { part, ..path })));
+    }
+    path.steps[0].enterprise = number_or_each(c, "an enterprise number")?.filter(|number| *number != 0);
+    if path.steps[0].code == VENDOR_CLASS {
+        items(c, path, 4)
+    } else if c.field(&[("option", true), ("exists", false)])? {
+        options(c, path)
+    } else {
+        Ok(Field::Exists(Atom::Exists(path)))
+    }
+}
+
+fn items(c: &mut Cursor<'_>, path: Path, skip: usize) -> Result<Field, ParseError> {
+    if c.field(&[("data", false), ("exists", true)])? {
+        return Ok(Field::Exists(Atom::Exists(path)));
+    }
+    let index =
+        if c.rest().starts_with('[') { number_or_each(c, "a number from 0 to 255")? } else { Some(0) };
+    Ok(Field::Value(Value::Found(Path { part: Part::Item { skip, index }, ..path })))
+}
+
+/// Reads what follows the word `option`.
+fn options(c: &mut Cursor<'_>, mut path: Path) -> Result<Field, ParseError> {
+    loop {
+        // Codes inside these options are not those of DHCPv6.
+        let is_standard = |steps: &[Step]| steps.iter().all(|step| matches!(step.code, 3..=5 | 25 | 26 | 66));
+        let skip = match path.steps.split_last() {
+            Some((outer, above)) if is_standard(above) => {
+                names::before_options(outer.code).ok_or_else(|| {
+                    c.error(format!(
+                        "option {} has no options inside: take a part of it by substring()",
+                        outer.code
+                    ))
+                })?
+            }
+            _ => 0,
+        };
+        if path.steps.len() == STEPS_MAX {
+            return Err(c.error(format!("more than {STEPS_MAX} options lie inside each other")));
+        }
+        let is_standard = is_standard(&path.steps);
+        let code = code(c, is_standard)?;
+        let is_each = c.eat("[");
+        if is_each {
+            c.expect("*")?;
+            c.expect("]")?;
+        }
+        path.steps.push(Step { skip, code, enterprise: None, is_each });
+        let before = *c;
+        match c.field(&AFTER_OPTION)? {
+            Then::Option => {}
+            Then::Exists => return Ok(Field::Exists(Atom::Exists(path))),
+            Then::Text if is_standard && names::is_no_text(code) => {
+                let instead =
+                    if code == CLIENT_FQDN { "`fqdn` for the name" } else { "`.hex` for its octets" };
+                return Err(before.error(format!("option {code} is no text: write {instead}")));
+            }
+            _ => return Ok(Field::Value(Value::Found(path))),
+        }
+    }
+}
+
+fn code(c: &mut Cursor<'_>, has_names: bool) -> Result<u16, ParseError> {
+    c.expect("[")?;
+    let word = c.word();
+    let code = if has_names && word.starts_with(char::is_alphabetic) {
+        let meant = || did_you_mean(word, names::kea_names().map(|(name, _)| name));
+        let unknown = || c.error(format!("there is no option `{word}`{}; its code will do, too", meant()));
+        let code = names::code(word).ok_or_else(unknown)?;
+        c.eat(word);
+        code
+    } else {
+        c.number("the code of an option, up to 65535,")?
+    };
+    c.expect("]")?;
+    Ok(code)
+}

@@ -1,0 +1,332 @@
+//! Reads the text of an expression, by recursive descent of bounded depth.
+//!
+//! A parenthesis may begin a test or a value, so each rule returns either, and its caller asks for the one it needs.
+
+mod cursor;
+mod fields;
+
+use std::cmp::Ordering::{Equal, Greater, Less};
+
+use super::names::VENDOR_CLASS;
+use super::pattern::Pattern;
+use super::tree::{Atom, Comparison, Function, Part, Path, Root, Step, Test, Value};
+use super::{SIZE_MAX, Uses};
+use crate::words::did_you_mean;
+use cursor::Cursor;
+use fields::Field;
+
+/// The most parentheses, calls and `not`s inside each other.
+const DEPTH_MAX: usize = 32;
+/// The longest text, in octets.
+const LEN_MAX: usize = 256 << 10;
+/// What a pattern counts as in the size of an expression, beside its states. It bounds the memory of all patterns.
+const PATTERN_SIZE: usize = 40;
+
+const WORDS: &str = "option relay6 vendor vendor-class user-class duid fqdn pkt pkt6 member known unknown link pool match \
+    substring split concat ifelse hexstring lcase ucase addrtotext int8totext int16totext int32totext uint8totext \
+    uint16totext uint32totext not";
+
+/// Why a text is no expression.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{place}: {message}")]
+pub struct ParseError {
+    place: String,
+    message: String,
+}
+
+enum Node {
+    Test(Test),
+    Value(Value),
+}
+
+type Parsed<T> = Result<T, ParseError>;
+
+struct Parser<'t> {
+    c: Cursor<'t>,
+    earlier: &'t [&'t str],
+    uses: Uses,
+    depth: usize,
+}
+
+pub(super) fn parse(text: &str, earlier: &[&str]) -> Parsed<(Test, Uses)> {
+    let mut parser = Parser { c: Cursor::new(text), earlier, uses: Uses::default(), depth: 0 };
+    if text.len() > LEN_MAX {
+        return Err(parser.c.error(format!("it is longer than {LEN_MAX} octets")));
+    }
+    let test = parser.test(Parser::any)?;
+    if !parser.c.rest().is_empty() {
+        return Err(parser.c.expected("`and`, `or` or the end"));
+    }
+    Ok((test, parser.uses))
+}
+
+impl Parser<'_> {
+    fn test(&mut self, rule: fn(&mut Self) -> Parsed<Node>) -> Parsed<Test> {
+        let node = rule(self)?;
+        self.as_test(node)
+    }
+
+    fn as_test(&self, node: Node) -> Parsed<Test> {
+        match node {
+            Node::Test(test) => Ok(test),
+            Node::Value(_) => Err(self.c.expected("`==` or another comparison")),
+        }
+    }
+
+    fn value(&mut self, rule: fn(&mut Self) -> Parsed<Node>) -> Parsed<Value> {
+        let start = self.c;
+        as_value(rule(self)?, start)
+    }
+
+    fn any(&mut self) -> Parsed<Node> {
+        self.chain(["or", "sor"], Self::all, Test::Or)
+    }
+
+    fn all(&mut self) -> Parsed<Node> {
+        self.chain(["and", "sand"], Self::negation, Test::And)
+    }
+
+    fn chain(
+        &mut self,
+        words: [&str; 2],
+        rule: fn(&mut Self) -> Parsed<Node>,
+        join: fn(Vec<Test>) -> Test,
+    ) -> Parsed<Node> {
+        let first = rule(self)?;
+        if !words.contains(&self.c.word()) {
+            return Ok(first);
+        }
+        let mut tests = vec![self.as_test(first)?];
+        while words.iter().any(|word| self.c.eat(word)) {
+            tests.push(self.test(rule)?);
+        }
+        Ok(Node::Test(join(tests)))
+    }
+
+    fn negation(&mut self) -> Parsed<Node> {
+        if self.c.eat("not") {
+            self.nested(|parser| Ok(Node::Test(Test::Not(Box::new(parser.test(Self::negation)?)))))
+        } else {
+            self.comparison()
+        }
+    }
+
+    fn nested(&mut self, rule: fn(&mut Self) -> Parsed<Node>) -> Parsed<Node> {
+        self.uses.size += 1;
+        if self.depth == DEPTH_MAX {
+            return Err(self.c.error(format!("more than {DEPTH_MAX} parts lie inside each other")));
+        }
+        if self.uses.size > SIZE_MAX {
+            return Err(self.c.error(format!("it has more than {SIZE_MAX} parts")));
+        }
+        self.depth += 1;
+        let node = rule(self);
+        self.depth -= 1;
+        node
+    }
+
+    fn comparison(&mut self) -> Parsed<Node> {
+        let start = self.c;
+        let left = self.sum()?;
+        let orders = [("<=", [Less, Equal]), (">=", [Greater, Equal]), ("<", [Less; 2]), (">", [Greater; 2])];
+        let with = if self.c.eat("==") {
+            Comparison::Equal(self.value(Self::sum)?)
+        } else if self.c.eat("!=") {
+            Comparison::Unequal(self.value(Self::sum)?)
+        } else if let Some(orders) = self.c.one_of(&orders) {
+            Comparison::Order(orders, self.value(Self::sum)?)
+        } else if self.c.eat("in") {
+            let prefix = self.c.run(|c| c.is_ascii_hexdigit() || c == ':' || c == '/');
+            Comparison::Within(self.c.take(prefix, prefix.parse().ok(), "a prefix, as 2001:db8::/48,")?)
+        } else {
+            return Ok(left);
+        };
+        Ok(self.atom(compare(as_value(left, start)?, with, start)?, start))
+    }
+
+    fn atom(&self, atom: Atom, start: Cursor<'_>) -> Node {
+        Node::Test(Test::Atom(Box::new(atom), start.at..self.c.end))
+    }
+
+    fn sum(&mut self) -> Parsed<Node> {
+        let start = self.c;
+        let first = self.nested(Self::primary)?;
+        if !self.c.rest().starts_with('+') {
+            return Ok(first);
+        }
+        let mut values = vec![as_value(first, start)?];
+        while self.c.eat("+") {
+            values.push(self.value(|parser| parser.nested(Self::primary))?);
+        }
+        Ok(Node::Value(Value::Concat(values)))
+    }
+
+    fn primary(&mut self) -> Parsed<Node> {
+        let (start, word) = (self.c, self.c.word());
+        if self.c.eat("(") {
+            let inside = self.any()?;
+            return self.c.expect(")").map(|()| inside);
+        }
+        if let Some(octets) = self.c.literal()? {
+            return Ok(Node::Value(Value::Constant(octets)));
+        }
+        if let Some(is_known) = self.c.one_of(&[("known", true), ("unknown", false)]) {
+            return Ok(self.atom(Atom::Known(is_known), start));
+        }
+        match fields::field(&mut self.c)? {
+            Some(Field::Value(value)) => return Ok(Node::Value(value)),
+            Some(Field::Exists(atom)) => return Ok(self.atom(atom, start)),
+            None if word.is_empty() => {
+                return Err(start.expected("a test or a value (text stands in single quotes)"));
+            }
+            None => {}
+        }
+        if !WORDS.split(' ').any(|known| known == word) && word != "sifelse" {
+            let meant = did_you_mean(word, WORDS.split(' '));
+            return Err(
+                start.error(format!("text stands in single quotes, and there is no word `{word}`{meant}"))
+            );
+        }
+        self.c.eat(word);
+        self.c.expect("(")?;
+        if matches!(word, "member" | "link" | "pool" | "match") {
+            let atom = self.predicate(word)?;
+            self.c.expect(")")?;
+            Ok(self.atom(atom, start))
+        } else {
+            let value = self.function(word, start)?;
+            self.c.expect(")").map(|()| Node::Value(value))
+        }
+    }
+
+    fn predicate(&mut self, word: &str) -> Parsed<Atom> {
+        let start = self.c;
+        let text = self.c.quoted()?;
+        match word {
+            "link" => {
+                self.uses.links.push(text.to_owned());
+                Ok(Atom::Link(text.to_owned()))
+            }
+            "pool" => {
+                self.uses.pools.push(text.to_owned());
+                Ok(Atom::Pool(text.to_owned()))
+            }
+            "member" => self.member(text, start),
+            _ => {
+                let pattern =
+                    Pattern::new(text).map_err(|why| start.error(format!("the pattern is wrong: {why}")))?;
+                self.uses.size += PATTERN_SIZE + (pattern.states + text.len()) / 4;
+                compare(self.next_value()?, Comparison::Matches(pattern), start)
+            }
+        }
+    }
+
+    fn member(&mut self, name: &str, start: Cursor<'_>) -> Parsed<Atom> {
+        if let Some(at) = self.earlier.iter().position(|earlier| *earlier == name) {
+            self.uses.classes.push(at);
+            return Ok(Atom::Member(at));
+        }
+        match (name, name.strip_prefix("VENDOR_CLASS_")) {
+            ("ALL", _) => Ok(Atom::Always),
+            ("KNOWN" | "UNKNOWN", _) => Ok(Atom::Known(name == "KNOWN")),
+            (_, Some(item)) => {
+                let part = Part::Item { skip: 4, index: Some(0) };
+                let first =
+                    Value::Found(Path { root: Root::Message, steps: vec![Step::first(VENDOR_CLASS)], part });
+                compare(first, Comparison::Equal(Value::Constant(item.into())), start)
+            }
+            _ => {
+                let meant = did_you_mean(name, self.earlier.iter().copied());
+                Err(start.error(format!("no class `{name}` stands before this one{meant}")))
+            }
+        }
+    }
+
+    fn next_value(&mut self) -> Parsed<Value> {
+        self.c.expect(",")?;
+        self.value(Self::any)
+    }
+
+    fn next_number(&mut self, what: &str) -> Parsed<i32> {
+        self.c.expect(",")?;
+        self.c.number(what)
+    }
+
+    fn function(&mut self, word: &str, start: Cursor<'_>) -> Parsed<Value> {
+        if matches!(word, "ifelse" | "sifelse") {
+            return Ok(Value::IfElse(Box::new((
+                self.test(Self::any)?,
+                self.next_value()?,
+                self.next_value()?,
+            ))));
+        }
+        let first = self.value(Self::any)?;
+        let function = match word {
+            "concat" => return Ok(Value::Concat(vec![first, self.next_value()?])),
+            "hexstring" => {
+                return Ok(Value::Call(Function::Hexstring, Box::new([first, self.next_value()?])));
+            }
+            "split" => {
+                let values = Box::new([first, self.next_value()?]);
+                return Ok(Value::Call(Function::Split(self.next_number("the number of a field")?), values));
+            }
+            "substring" => {
+                let from = self.next_number("the number of the first octet")?;
+                self.c.expect(",")?;
+                let length = if self.c.eat("all") { None } else { Some(self.c.number("a length or `all`")?) };
+                Function::Substring(from, length)
+            }
+            "lcase" => Function::Lowercase,
+            "ucase" => Function::Uppercase,
+            "addrtotext" => Function::AddressText,
+            _ => {
+                let bits = word
+                    .trim_start_matches('u')
+                    .strip_prefix("int")
+                    .and_then(|rest| rest.strip_suffix("totext"));
+                let bits: usize =
+                    bits.and_then(|bits| bits.parse().ok()).ok_or_else(|| start.expected("a value"))?;
+                Function::NumberText { octets: bits / 8, is_signed: !word.starts_with('u') }
+            }
+        };
+        Ok(Value::call(function, first))
+    }
+}
+
+fn as_value(node: Node, start: Cursor<'_>) -> Parsed<Value> {
+    match node {
+        Node::Value(value) => Ok(value),
+        Node::Test(_) => {
+            Err(start.error("this is a test, and a value must come here: a test needs no `== 'true'`"))
+        }
+    }
+}
+
+fn compare(mut value: Value, mut with: Comparison, start: Cursor<'_>) -> Parsed<Atom> {
+    let mut plural = Vec::new();
+    take_plural(&mut value, &mut plural);
+    if let Comparison::Equal(other) | Comparison::Unequal(other) | Comparison::Order(_, other) = &mut with {
+        take_plural(other, &mut plural);
+    }
+    plural.dedup();
+    if plural.len() > 1 {
+        return Err(start.error("two different values with `[*]` stand in one comparison"));
+    }
+    Ok(Atom::Compare { value, with, each: plural.pop() })
+}
+
+/// Moves the paths that may find several values out of a value.
+fn take_plural(value: &mut Value, plural: &mut Vec<Path>) {
+    match value {
+        Value::Found(path) if path.is_plural() => {
+            plural.push(path.clone());
+            *value = Value::Instance;
+        }
+        Value::Concat(values) => values.iter_mut().for_each(|value| take_plural(value, plural)),
+        Value::Call(_, values) => values.iter_mut().for_each(|value| take_plural(value, plural)),
+        Value::IfElse(parts) => {
+            [&mut parts.1, &mut parts.2].into_iter().for_each(|value| take_plural(value, plural))
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,92 @@
+//! Rules for the expressions of classes.
+
+use std::collections::BTreeSet;
+
+use super::{Checker, Item, NetworkError};
+use crate::expression::{Expression, SIZE_MAX};
+use crate::lifetimes::LifetimeWish;
+use crate::network::auto::written_name;
+use crate::network::{Class, Network};
+use crate::v1;
+
+/// Gives the classes their expressions.
+pub(super) fn read(c: &mut Checker, wire: &v1::Network, classes: &mut [Class]) {
+    let names: Vec<&str> = wire.classes.iter().map(|class| class.name.as_str()).collect();
+    let mut size = 0;
+    for (i, raw) in
+        wire.classes.iter().enumerate().take(classes.len()).filter(|(_, raw)| !raw.test.is_empty())
+    {
+        match Expression::parse(&raw.test, &names[..i]) {
+            Ok(expression) => {
+                let uses = &expression.uses;
+                size += uses.size;
+                classes[i].needs_pools =
+                    !uses.pools.is_empty() || uses.classes.iter().any(|at| classes[*at].needs_pools);
+                classes[i].expression = Some(expression);
+            }
+            Err(error) => c.fail(Item::Class(i), "test", error.to_string()),
+        }
+        if size > SIZE_MAX {
+            let message = format!(
+                "is too much: all expressions together may have {SIZE_MAX} parts. Write long lists as values of a key, such as `duid`"
+            );
+            return c.fail(Item::Class(i), "test", message);
+        }
+    }
+    check_order(c, wire, classes);
+}
+
+/// A class that asks for a pool cannot decide what comes before a pool is chosen.
+fn check_order(c: &mut Checker, wire: &v1::Network, classes: &[Class]) {
+    let mut late = BTreeSet::new();
+    for (i, class) in classes.iter().enumerate().filter(|(_, class)| class.needs_pools) {
+        late.insert(&class.name);
+        if class.drop || class.limits.is_some() || class.lifetimes != LifetimeWish::default() {
+            let message = "asks for a pool, so it is judged when the leases are chosen: the class may have only `options` and `preference`";
+            c.fail(Item::Class(i), "test", message);
+        }
+    }
+    let links = wire.links.iter().enumerate().map(|(i, link)| (Item::Link(i), &link.classes));
+    for (item, names) in
+        links.chain(wire.pools.iter().enumerate().map(|(i, pool)| (Item::Pool(i), &pool.classes)))
+    {
+        if let Some(name) = names.iter().find(|name| late.contains(name)) {
+            let message = format!(
+                "has `{name}`, whose test asks for the pool that is yet to be chosen: take pool() out of it"
+            );
+            c.fail(item, "classes", message);
+        }
+    }
+}
+
+/// Checks the names in `link()` and `pool()` of a configuration that is newly written.
+pub(super) fn check_names(c: &mut Checker, network: &Network) {
+    let links: BTreeSet<&str> = network.wire.links.iter().map(|link| link.name.as_str()).collect();
+    let pools: BTreeSet<&str> = network.wire.pools.iter().map(|pool| written_name(&pool.name)).collect();
+    for (i, class) in network.classes.iter().enumerate() {
+        let Some(expression) = &class.expression else { continue };
+        for (what, names, known) in
+            [("link", &expression.uses.links, &links), ("pool", &expression.uses.pools, &pools)]
+        {
+            for name in names.iter().filter(|name| !known.contains(name.as_str())) {
+                c.unknown(Item::Class(i), "test", (what, name), known.iter().copied());
+            }
+        }
+    }
+}
+
+/// Warns of the expressions that no message can pass.
+pub(super) fn warnings(network: &Network) -> Vec<NetworkError> {
+    let of_hosts: BTreeSet<&String> =
+        network.hosts.iter().flat_map(|host| &host.settings().classes).collect();
+    let decisive: Vec<_> = network
+        .classes
+        .iter()
+        .map(|class| class.expression.as_ref().filter(|_| !of_hosts.contains(&class.name)))
+        .collect();
+    let warning = |(i, class): (usize, &Class)| {
+        let message = format!("can never hold: {}", class.expression.as_ref()?.never_holds(&decisive[..i])?);
+        Some(NetworkError { item: Item::Class(i), field: "test", option: None, message })
+    };
+    network.classes.iter().enumerate().filter_map(warning).collect()
+}
