@@ -4,7 +4,7 @@
 //! pages, so they are not guessed at. They are kept as undecoded. Outside comments they are an error
 //! ([`super::syntax::parse`]).
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -25,6 +25,8 @@ pub(crate) struct Source {
     pub(super) undecoded: Vec<(usize, u8)>,
     /// The warnings of all readers so far.
     pub(super) warnings: RefCell<Vec<ConfigError>>,
+    /// Where the lines end, once a line was asked for. A file may have an error in each.
+    line_ends: OnceCell<Vec<usize>>,
 }
 
 impl Source {
@@ -35,6 +37,7 @@ impl Source {
             text: text.to_owned(),
             undecoded: Vec::new(),
             warnings: RefCell::default(),
+            line_ends: OnceCell::new(),
         }
     }
 
@@ -67,8 +70,8 @@ impl Source {
     }
 
     pub(super) fn line(&self, offset: usize) -> usize {
-        let end = offset.min(self.text.len());
-        1 + self.text.as_bytes()[..end].iter().filter(|byte| **byte == b'\n').count()
+        let ends = self.line_ends.get_or_init(|| self.text.match_indices('\n').map(|(at, _)| at).collect());
+        1 + ends.partition_point(|end| *end < offset)
     }
 
     /// The text of the line in which an offset lies, and the offset of its beginning.
