@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 
 use crate::exit::{EXIT_CODES_HELP, ExitKind, Failure};
-use crate::{admin, bench, certs, commands, config, demo, init, load, output};
+use crate::{admin, bench, certs, commands, config, demo, import, init, load, output};
 
 /// The arguments of the `leasehold` program.
 #[derive(Debug, Parser)]
@@ -23,6 +23,8 @@ pub struct Cli {
 enum Command {
     /// Write the certificates and files of a new site.
     Init(init::InitCommand),
+    /// Make a network file of another server's configuration.
+    Import(import::ImportCommand),
     /// Run a node of the lease store.
     Store(commands::store::StoreCommand),
     /// Write the state of a store node that does not run into a file, to found the cluster anew from.
@@ -77,6 +79,7 @@ pub fn main() -> ExitCode {
 pub fn run(cli: Cli) -> Result<(), Failure> {
     match cli.command {
         Command::Init(command) => init::run(command),
+        Command::Import(command) => import::run(&command),
         Command::Completions { shell } => commands::manuals::completions(shell),
         Command::Man { folder } => commands::manuals::man(&folder),
         Command::Store(command) => commands::store::run(&command),

@@ -15,6 +15,7 @@ pub mod commands;
 pub mod config;
 pub mod demo;
 pub mod exit;
+pub mod import;
 pub mod init;
 pub mod load;
 pub mod local;

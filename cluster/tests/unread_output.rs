@@ -93,6 +93,7 @@ fn commands_end_by_sigpipe_and_nodes_go_on() {
         vec!["config", "check", &network],
         vec!["config", "schema"],
         vec!["completions", "bash"],
+        vec!["import", "kea", concat!(env!("CARGO_MANIFEST_DIR"), "/src/import/kea-dhcp6.conf")],
         vec!["init", "--dir", &site, "--prefix", "2001:db8::/64"],
         vec!["frontend-status", "--socket", &socket],
         vec!["frontend-status", "--socket", &socket, "--json"],

@@ -7,7 +7,7 @@ use leasehold_proto::words::Duid;
 use crate::config::hardware_address;
 
 /// Reads a DUID, also in the form of Kea's log: `duid=[00:01:…]`.
-pub(super) fn parse_duid(text: &str) -> Result<Duid, String> {
+pub(crate) fn parse_duid(text: &str) -> Result<Duid, String> {
     let bare = text.trim().trim_end_matches(',');
     let bare = bare.strip_prefix("duid=").unwrap_or(bare);
     bare.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(bare).parse()

@@ -34,6 +34,7 @@ use crate::exit::{ExitKind, Failure};
 use crate::output;
 pub use arguments::AdminCommand;
 use arguments::{Action, FrontendAction, LeaseAction, Output};
+pub(crate) use client::parse_duid;
 use connect::{AdminError, StoreAccess};
 
 /// Runs `leasehold admin`.

@@ -36,16 +36,18 @@ pub(crate) use error::lines;
 pub use error::{Checked, ConfigError, ConfigErrors};
 pub use frontend::FrontendFile;
 pub(crate) use frontend::SOCKET_PATH_MAX;
+pub(crate) use network::options_table;
 pub(crate) use network::{HostNotation, KNOWN_BY, differences, hardware_address, host_cell, in_place_of};
 pub use network::{NetworkConfig, network_json, network_toml};
-pub(crate) use source::spreadsheet_text;
+pub(crate) use source::{Source, spreadsheet_text};
+pub(crate) use span::lifetime_text;
 pub use span::{parse_span, span_text};
 pub use store::StoreFile;
 
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 use document::Table;
-use error::{Problems, Source};
+use error::Problems;
 use syntax::parse;
 
 /// Where the package's services have their files.

@@ -19,6 +19,12 @@ run 'network apply'
 run 'network show' lan-addresses
 run 'config schema'
 
+page docs/moving-from-kea.md desk
+cp cluster/src/import/kea-dhcp6.conf "$WORK/desk/home"
+echo 00:03:00:01:52:54:00:00:00:07 >"$WORK/desk/home/kea-dhcp6-serverid"
+run 'import kea' 'left out'
+run 'config check' 00:03:00:01:52:54:00:00:00:07
+
 page docs/hosts.md desk
 block csv 1 >"$WORK/desk/home/hosts.csv"
 run 'add printer'

@@ -46,6 +46,7 @@ pub(crate) use difference::{differences, in_place_of};
 pub(crate) use host_cells::{HostNotation, host_cell};
 pub(crate) use hosts::KNOWN_BY;
 pub(crate) use schema::schema;
+pub(crate) use text::options_table;
 pub use text::{network_json, network_toml};
 
 /// A checked network file.

@@ -114,3 +114,8 @@ fn text(network: &Network) -> NetworkText {
         auto: wire.auto.map(AutoText::of),
     }
 }
+
+/// The `options` of one place, as a file has them.
+pub(crate) fn options_table(dictionary: &Dictionary, options: &v1::DhcpOptions) -> toml::Table {
+    OptionsText::of(dictionary, Some(options)).0
+}

@@ -1,0 +1,100 @@
+//! A network file while it is put together: tables with their keys and comments, and names that the file accepts.
+
+use std::collections::BTreeMap;
+
+use crate::output::harmless;
+
+/// The longest name that leaves room for a number behind it.
+const NAME_LEN_MAX: usize = 54;
+
+/// One table of the file.
+#[derive(Debug, Default)]
+pub(super) struct Table {
+    /// As `[[pool]]`.
+    head: &'static str,
+    pub(super) comments: Vec<String>,
+    keys: Vec<(&'static str, toml::Value, Vec<String>)>,
+    pub(super) options: toml::Table,
+    pub(super) option_comments: Vec<String>,
+    /// It is written as a comment.
+    pub(super) is_struck: bool,
+}
+
+impl Table {
+    pub(super) fn new(head: &'static str) -> Self {
+        Self { head, ..Self::default() }
+    }
+
+    pub(super) fn set(&mut self, key: &'static str, value: impl Into<toml::Value>) {
+        self.set_with(key, value, Vec::new());
+    }
+
+    /// An empty list says nothing, and is left out.
+    pub(super) fn set_with(
+        &mut self,
+        key: &'static str,
+        value: impl Into<toml::Value>,
+        comments: Vec<String>,
+    ) {
+        match value.into() {
+            toml::Value::Array(items) if items.is_empty() => self.comments.extend(comments),
+            value => self.keys.push((key, value, comments)),
+        }
+    }
+
+    pub(super) fn text(&self) -> String {
+        let mut text = comment(&self.comments);
+        let strike = if self.is_struck { "# " } else { "" };
+        let line = |text: &mut String, line: &str| {
+            text.extend(line.lines().map(|line| format!("{strike}{line}\n")));
+        };
+        if !self.keys.is_empty() {
+            line(&mut text, self.head);
+        }
+        for (key, value, comments) in &self.keys {
+            text += &comment(comments);
+            line(&mut text, &format!("{key} = {value}"));
+        }
+        text += &comment(&self.option_comments);
+        if !self.options.is_empty() {
+            let owner = self.head.trim_matches(['[', ']']);
+            line(
+                &mut text,
+                &if owner == "options" { self.head.to_owned() } else { format!("[{owner}.options]") },
+            );
+        }
+        for (key, value) in &self.options {
+            line(&mut text, &format!("{key} = {value}"));
+        }
+        if text.is_empty() { text } else { text + "\n" }
+    }
+}
+
+/// Whatever the texts have in them stays inside comments.
+pub(super) fn comment(texts: &[String]) -> String {
+    let lines = texts.iter().flat_map(|text| text.split('\n')).map(|line| line.replace('\t', "    "));
+    lines.map(|line| format!("# {}", harmless(line.trim_end())).trim_end().to_owned() + "\n").collect()
+}
+
+/// The names that were given to items of one kind, and how often each was wanted.
+#[derive(Debug, Default)]
+pub(super) struct Names(BTreeMap<String, usize>);
+
+impl Names {
+    /// A name that no other item has, as near to the wanted one as the rules for names allow.
+    pub(super) fn give(&mut self, wanted: &str) -> String {
+        let fit = |c: char| if c.is_ascii_alphanumeric() || c == '.' { c.to_ascii_lowercase() } else { '-' };
+        let fitted: String =
+            wanted.chars().map(fit).skip_while(|c| !c.is_ascii_alphanumeric()).take(NAME_LEN_MAX).collect();
+        let stem =
+            Some(fitted.trim_end_matches(['-', '.'])).filter(|stem| !stem.is_empty()).unwrap_or("unnamed");
+        let mut name = stem.to_owned();
+        while self.0.contains_key(&name) {
+            let count = self.0.entry(stem.to_owned()).or_default();
+            *count += 1;
+            name = format!("{stem}-{count}");
+        }
+        self.0.insert(name.clone(), 1);
+        name
+    }
+}

@@ -1,0 +1,184 @@
+//! The options that Kea knows by itself, and those that its file defines.
+
+use leasehold_proto::expression::kea_names;
+use leasehold_proto::options::{Dictionary, catalogue};
+use leasehold_proto::v1;
+
+use super::node::Node;
+use crate::import::draft::Table;
+
+pub(super) const TOP: &str = "dhcp6";
+
+/// Codes of Kea's own options by their types. `+` makes an array, and `>` names the space of the options inside.
+const TYPES: &[(&str, &[u16])] = &[
+    ("ipv6-address+", &[22, 23, 27, 28, 31, 34, 40, 52, 88, 143]),
+    ("fqdn+", &[21, 24, 29, 30, 33, 58]),
+    ("fqdn", &[51, 57, 64, 65]),
+    ("string", &[41, 42, 59, 103]),
+    ("tuple+", &[60, 136]),
+    ("uint8", &[7]),
+    ("uint16+", &[61]),
+    ("uint32", &[17, 32, 82, 83]),
+    ("uint32,tuple+", &[16]),
+    ("uint8,uint16,binary", &[36]),
+    ("uint8,uint8,uint8", &[62]),
+    ("ipv6-address,uint8,fqdn+", &[74]),
+    ("dnr", &[144]),
+    ("empty>v6-ntp-server-suboptions", &[56]),
+    ("empty>s46-cont-mape-options", &[94]),
+    ("empty>s46-cont-mapt-options", &[95]),
+    ("empty>s46-cont-lw-options", &[96]),
+];
+
+/// Kea's own options inside others: spaces, code, name, type.
+const INSIDE: &[(&str, u16, &str, &str)] = &[
+    ("v6-ntp-server-suboptions", 1, "ntp-server-address", "ipv6-address"),
+    ("v6-ntp-server-suboptions", 2, "ntp-server-multicast", "ipv6-address"),
+    ("v6-ntp-server-suboptions", 3, "ntp-server-fqdn", "fqdn"),
+    (
+        "s46-cont-mape-options s46-cont-mapt-options",
+        89,
+        "s46-rule",
+        "uint8,uint8,uint8,ipv4-address,ipv6-prefix>s46-rule-options",
+    ),
+    ("s46-cont-mape-options s46-cont-lw-options", 90, "s46-br", "ipv6-address"),
+    ("s46-cont-mapt-options", 91, "s46-dmr", "ipv6-prefix"),
+    ("s46-cont-lw-options", 92, "s46-v4v6bind", "ipv4-address,ipv6-prefix>s46-v4v6bind-options"),
+    ("s46-rule-options s46-v4v6bind-options", 93, "s46-portparams", "uint8,psid"),
+    ("vendor-4491", 1, "oro", "uint16+"),
+    ("vendor-4491", 2, "device-type", "string"),
+    ("vendor-4491", 10, "vendor-type", "string"),
+    ("vendor-4491", 32, "tftp-servers", "ipv6-address+"),
+    ("vendor-4491", 33, "config-file", "string"),
+    ("vendor-4491", 34, "syslog-servers", "ipv6-address+"),
+    ("vendor-4491", 36, "device-id", "binary"),
+    ("vendor-4491", 37, "time-servers", "ipv6-address+"),
+    ("vendor-4491", 38, "time-offset", "int32"),
+    ("vendor-4491", 1026, "cmts-cm-mac", "binary"),
+];
+
+#[derive(Debug, Clone)]
+pub(super) struct Definition<'k> {
+    space: &'k str,
+    pub(super) code: u16,
+    name: &'k str,
+    pub(super) types: Vec<&'k str>,
+    pub(super) is_array: bool,
+    /// The space of the options inside it.
+    pub(super) encloses: Option<&'k str>,
+}
+
+pub(super) struct Definitions<'k> {
+    all: Vec<Definition<'k>>,
+    /// Those that the network file has, too.
+    pub(super) dictionary: Dictionary,
+}
+
+/// The space of an option or a definition, by one name of those that it has.
+pub(super) fn space(node: &Node) -> &str {
+    match node.text("space").unwrap_or(TOP) {
+        "docsis3-v6" => "vendor-4491",
+        space => space,
+    }
+}
+
+pub(super) fn enterprise(space: &str) -> Option<u32> {
+    space.strip_prefix("vendor-")?.parse().ok()
+}
+
+impl<'k> Definitions<'k> {
+    /// Reads `option-def`, and adds an `[[option]]` for each one that the network file can describe.
+    pub(super) fn read(server: &'k Node, tables: &mut Vec<Table>) -> Self {
+        let (mut all, mut ours) = (Vec::new(), Vec::new());
+        for node in server.list("option-def") {
+            let Some(definition) = Definition::read(node) else { continue };
+            let is_known = definition.space == TOP && catalogue::by_code(definition.code).is_some();
+            let fits = |wire: &v1::OptionDefinition| {
+                Dictionary::new(&[&ours[..], std::slice::from_ref(wire)].concat()).is_ok()
+            };
+            match definition.ours().filter(fits) {
+                Some(wire) => {
+                    let mut table = Table::new("[[option]]");
+                    table.comments = node.take_comments();
+                    table.set("name", wire.name.as_str());
+                    wire.enterprise.into_iter().for_each(|number| table.set("enterprise", number));
+                    table.set("code", wire.code);
+                    table.set("type", wire.r#type.as_str());
+                    tables.push(table);
+                    ours.push(wire);
+                }
+                None if is_known => node.change("Leasehold knows this option, and needs no definition"),
+                None => node.change("the option gets no name, and its values are written as octets"),
+            }
+            all.push(definition);
+        }
+        let kind =
+            |code| TYPES.iter().find(|(_, codes)| codes.contains(&code)).map_or("binary", |(kind, _)| kind);
+        all.extend(kea_names().map(|(name, code)| Definition::of(TOP, code, name, kind(code))));
+        for (spaces, code, name, kind) in INSIDE {
+            all.extend(spaces.split(' ').map(|space| Definition::of(space, *code, name, kind)));
+        }
+        Self { all, dictionary: Dictionary::new(&ours).unwrap_or_default() }
+    }
+
+    /// The definition of an entry of `option-data`. One that has only a code is of octets.
+    pub(super) fn of(&self, option: &'k Node) -> Result<Definition<'k>, String> {
+        let (space, name) = (space(option), option.text("name"));
+        let code = option.number("code").filter(|code| *code > 0).and_then(|code| u16::try_from(code).ok());
+        let is_it = |known: &&Definition<'_>| {
+            known.space == space && code.map_or(name == Some(known.name), |code| code == known.code)
+        };
+        let found =
+            self.all.iter().find(is_it).cloned().or_else(|| Some(Definition::of(space, code?, "", "binary")));
+        found.ok_or_else(|| format!("`{}` is no known option of the space {space}", name.unwrap_or_default()))
+    }
+}
+
+impl<'k> Definition<'k> {
+    fn of(space: &'k str, code: u16, name: &'k str, kind: &'k str) -> Self {
+        let (kind, encloses) = kind.split_once('>').map_or((kind, None), |(kind, space)| (kind, Some(space)));
+        let types = kind.trim_end_matches('+').split(',').collect();
+        Self { space, code, name, types, is_array: kind.ends_with('+'), encloses }
+    }
+
+    fn read(node: &'k Node) -> Option<Self> {
+        let code = node.number("code").and_then(|code| u16::try_from(code).ok());
+        let (Some(code), Some(name), Some(kind)) = (code, node.text("name"), node.text("type")) else {
+            return node.refuse("it lacks a name, a code or a type");
+        };
+        let types =
+            node.text("record-types").filter(|_| kind == "record").unwrap_or(kind).split(',').map(str::trim);
+        let (is_array, encloses) = (node.flag("array").unwrap_or(false), node.text("encapsulate"));
+        Some(Self { space: space(node), code, name, types: types.collect(), is_array, encloses })
+    }
+
+    fn ours(&self) -> Option<v1::OptionDefinition> {
+        let enterprise = enterprise(self.space);
+        if self.encloses.is_some() || self.space != TOP && enterprise.is_none() {
+            return None;
+        }
+        let ours = |kind: &&'k str| {
+            Some(match *kind {
+                "string" | "empty" => *kind,
+                "binary" => "opaque",
+                "boolean" => "bool",
+                "uint8" => "u8",
+                "uint16" => "u16",
+                "uint32" => "u32",
+                "ipv4-address" => "ipv4",
+                "ipv6-address" => "address",
+                "ipv6-prefix" => "prefix",
+                "tuple" => "len16(string)",
+                "fqdn" => "name",
+                _ => return None,
+            })
+        };
+        let types = self.types.iter().map(ours).collect::<Option<Vec<_>>>()?.join(", ");
+        Some(v1::OptionDefinition {
+            name: self.name.to_ascii_lowercase().replace('-', "_"),
+            enterprise,
+            code: self.code.into(),
+            r#type: types + if self.is_array { "+" } else { "" },
+        })
+    }
+}

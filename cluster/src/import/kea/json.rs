@@ -1,0 +1,222 @@
+//! Reads Kea's JSON, which has three kinds of comments, commas to spare, and `<?include "FILE"?>` anywhere. No library
+//! keeps the comments and follows the includes, so only single values are left to one.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::rc::Rc;
+
+use super::node::{Json, Node};
+use crate::config::Source;
+
+/// As in Kea.
+const INCLUDES_DEEP_MAX: usize = 10;
+const DEPTH_MAX: usize = 64;
+/// The most octets of all files together. Each file counts as at least [`FILE_LEN_MIN`].
+const OCTETS_MAX: usize = 64 << 20;
+const FILE_LEN_MIN: usize = 1 << 10;
+
+struct Open {
+    source: Source,
+    name: Rc<str>,
+    at: usize,
+    line: usize,
+}
+
+#[derive(Default)]
+struct Reader {
+    /// The file, and those that it includes at this point.
+    files: Vec<Open>,
+    octets: usize,
+    /// Those that were passed since the last value.
+    comments: Vec<String>,
+    /// Whether the first of them stands in the line of that value.
+    is_trailing: bool,
+    is_line_begun: bool,
+}
+
+pub(super) fn read(path: &Path) -> Result<Node, String> {
+    let mut reader = Reader::default();
+    reader.open(path)?;
+    let root = reader.value(0)?;
+    if reader.peek()?.is_some() {
+        return Err(reader.error("something follows the last `}`: look for one too many above"));
+    }
+    root.comments.borrow_mut().append(&mut reader.comments);
+    Ok(root)
+}
+
+impl Reader {
+    fn open(&mut self, path: &Path) -> Result<(), String> {
+        let source = Source::read(path).map_err(|errors| errors.to_string())?;
+        self.octets += source.text.len().max(FILE_LEN_MIN);
+        if self.files.len() > INCLUDES_DEEP_MAX || self.octets > OCTETS_MAX {
+            return Err(format!(
+                "includes may be {INCLUDES_DEEP_MAX} deep, and {} MiB in all",
+                OCTETS_MAX >> 20
+            ));
+        }
+        self.files.push(Open { source, name: path.display().to_string().into(), at: 0, line: 1 });
+        Ok(())
+    }
+
+    fn rest(&self) -> &str {
+        self.files.last().map_or("", |file| &file.source.text[file.at..])
+    }
+
+    fn take(&mut self, len: usize) -> String {
+        let taken = self.rest()[..len].to_owned();
+        if let Some(file) = self.files.last_mut() {
+            file.at += len;
+            file.line += taken.matches('\n').count();
+        }
+        self.is_line_begun &= !taken.contains('\n');
+        taken
+    }
+
+    fn place(&self) -> (Rc<str>, usize) {
+        self.files.last().map(|file| (Rc::clone(&file.name), file.line)).unwrap_or_default()
+    }
+
+    fn error(&self, message: &str) -> String {
+        let (file, line) = self.place();
+        format!("{file}:{line}: {message}")
+    }
+
+    /// The next character that is no white space, comment or include.
+    fn peek(&mut self) -> Result<Option<char>, String> {
+        loop {
+            self.take(self.rest().len() - self.rest().trim_start().len());
+            let (rest, is_trailing) = (self.rest(), self.is_line_begun);
+            let comment = if rest.starts_with('#') || rest.starts_with("//") {
+                let line = self.take(rest.find('\n').unwrap_or(rest.len()));
+                let text = line.trim_start_matches(['#', '/']);
+                text.strip_prefix(' ').unwrap_or(text).to_owned()
+            } else if let Some(inside) = rest.strip_prefix("/*") {
+                let len = inside.find("*/").ok_or_else(|| self.error("this comment is never closed"))?;
+                let block = self.take(len + 4);
+                block[2..len + 2].trim().lines().map(str::trim).collect::<Vec<_>>().join("\n")
+            } else if rest.starts_with("<?") {
+                self.include()?;
+                continue;
+            } else if rest.is_empty() && self.files.len() > 1 {
+                self.files.pop();
+                continue;
+            } else {
+                return Ok(rest.chars().next());
+            };
+            if self.comments.is_empty() {
+                self.is_trailing = is_trailing;
+            }
+            self.comments.push(comment);
+        }
+    }
+
+    /// Kea looks in the folder in which it runs. That of the including file is tried first.
+    fn include(&mut self) -> Result<(), String> {
+        let wrong = |reader: &Self| reader.error("write an include as <?include \"FILE\"?>");
+        let whole = self.take(self.rest().find("?>").ok_or_else(|| wrong(self))? + 2);
+        let name = whole.get(2..whole.len() - 2).and_then(|inside| inside.trim().strip_prefix("include"));
+        let name = name
+            .and_then(|name| name.trim().strip_prefix('"')?.strip_suffix('"'))
+            .ok_or_else(|| wrong(self))?;
+        let beside = self.files.last().map(|file| file.source.resolve(name)).filter(|path| path.exists());
+        self.open(beside.as_deref().unwrap_or(Path::new(name))).map_err(|why| self.error(&why))
+    }
+
+    fn eat(&mut self, sign: char) -> Result<bool, String> {
+        let is_next = self.peek()? == Some(sign);
+        if is_next {
+            self.take(1);
+            self.is_line_begun = true;
+        }
+        Ok(is_next)
+    }
+
+    fn value(&mut self, depth: usize) -> Result<Node, String> {
+        if depth > DEPTH_MAX {
+            return Err(self.error(&format!("more than {DEPTH_MAX} brackets lie inside each other")));
+        }
+        self.peek()?;
+        let ((file, line), mut comments) = (self.place(), std::mem::take(&mut self.comments));
+        let value = if self.eat('[')? {
+            Json::List(self.members(']', depth)?.into_iter().map(|(_, node)| node).collect())
+        } else if self.eat('{')? {
+            Json::Map(self.members('}', depth)?)
+        } else {
+            Json::Scalar(self.scalar()?)
+        };
+        comments.append(&mut self.comments);
+        let node = Node { file, line, value, comments: RefCell::new(comments), verdict: RefCell::default() };
+        node.comments.borrow_mut().extend(node.text("comment").map(str::to_owned));
+        Ok(node)
+    }
+
+    fn members(&mut self, close: char, depth: usize) -> Result<Vec<(String, Node)>, String> {
+        let (mut members, mut keys) = (Vec::<(String, Node)>::new(), BTreeSet::new());
+        loop {
+            let mut has_comma = members.is_empty();
+            while self.eat(',')? {
+                has_comma = true;
+            }
+            if let Some((_, last)) = members.last().filter(|_| self.is_trailing && !self.comments.is_empty())
+            {
+                last.comments.borrow_mut().push(self.comments.remove(0));
+            }
+            if self.eat(close)? {
+                return Ok(members);
+            }
+            if !has_comma {
+                return Err(self.error(&format!("`,` or `{close}` must come here")));
+            }
+            let mut key = String::new();
+            if close == '}' {
+                let serde_json::Value::String(name) = self.scalar()? else {
+                    return Err(self.error("a name in double quotes must come here"));
+                };
+                if !keys.insert(name.clone()) {
+                    return Err(
+                        self.error(&format!("`{name}` is there twice, which Kea refuses too: keep one"))
+                    );
+                }
+                if !self.eat(':')? {
+                    return Err(self.error("`:` must come here"));
+                }
+                key = name;
+            }
+            members.push((key, self.value(depth + 1)?));
+        }
+    }
+
+    fn scalar(&mut self) -> Result<serde_json::Value, String> {
+        let rest = self.rest();
+        let len = if let Some(inside) = rest.strip_prefix('"') {
+            let mut is_escaped = false;
+            let end = inside.find(|c| {
+                let ends = c == '\n' || c == '"' && !is_escaped;
+                is_escaped = c == '\\' && !is_escaped;
+                ends
+            });
+            end.map_or(rest.len(), |end| end + 2)
+        } else {
+            rest.find(|c: char| !c.is_ascii_alphanumeric() && !"+-.".contains(c)).unwrap_or(rest.len())
+        };
+        let word = &rest[..len];
+        if word.contains('\u{fffd}') {
+            return Err(self.error("this text is not UTF-8: save the file as UTF-8"));
+        }
+        // Kea also reads numbers such as .5 and 010.
+        let number =
+            || word.parse::<u64>().map(Into::into).or_else(|_| word.parse::<f64>().map(Into::into)).ok();
+        let value = serde_json::from_str(word).ok().or_else(number).ok_or_else(|| {
+            let near: String = rest.lines().next().unwrap_or_default().chars().take(30).collect();
+            self.error(&match near.as_str() {
+                "" => "the file ends too early: look for a bracket that is not closed".to_owned(),
+                near => format!("`{near}` is no value of JSON: texts stand in straight double quotes, with `\\\\` for a backslash"),
+            })
+        })?;
+        self.take(len);
+        self.is_line_begun = true;
+        Ok(value)
+    }
+}

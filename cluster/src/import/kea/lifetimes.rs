@@ -1,0 +1,101 @@
+//! Works out the lifetimes and timers that Kea gives in a subnet.
+
+use leasehold_proto::time::Lifetime;
+
+use super::node::{Node, Scopes, inherited};
+use crate::config::lifetime_text;
+use crate::import::draft::Table;
+
+const VALID_SECS: u32 = 7200;
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) struct Lifetimes {
+    preferred_secs: u32,
+    valid_secs: u32,
+    /// T1 and T2, as parts of the preferred lifetime.
+    parts: [f64; 2],
+}
+
+pub(super) fn lifetime(secs: u32) -> String {
+    lifetime_text(Lifetime::from_wire(secs))
+}
+
+impl Lifetimes {
+    pub(super) fn of(scopes: &Scopes<'_>) -> Self {
+        let secs = |key| inherited(scopes, key, Node::number).filter(|(secs, _)| *secs > 0);
+        let valid_secs = secs("valid-lifetime").map_or(VALID_SECS, |(secs, _)| secs);
+        let preferred_secs = match secs("preferred-lifetime") {
+            Some((secs, _)) if secs <= valid_secs => secs,
+            said => {
+                let how = "where it is above the valid lifetime, five eighths of that count, as in Kea";
+                said.into_iter().for_each(|(_, scope)| scope.change_key("preferred-lifetime", how));
+                u32::try_from(u64::from(valid_secs) * 5 / 8).unwrap_or(valid_secs).max(1)
+            }
+        };
+        let unsaid =
+            inherited(scopes, "calculate-tee-times", Node::flag).filter(|(is_calculated, _)| !is_calculated);
+        let preferred = f64::from(preferred_secs);
+        let part = |timer: &str, percent: &str, default: f64, most: f64| {
+            let fit = |part: f64| ((part * 1000.0).round() / 1000.0).clamp(0.001, most);
+            let percent = inherited(scopes, percent, Node::real).map_or(default, |(part, _)| part);
+            let Some((secs, scope)) = inherited(scopes, timer, Node::number) else {
+                let how = "clients are told T1 and T2 all the same";
+                unsaid.into_iter().for_each(|(_, scope)| scope.change_key("calculate-tee-times", how));
+                return fit(percent);
+            };
+            let part = if secs == 0 { fit(default) } else { fit(f64::from(secs) / preferred) };
+            if (part * preferred - f64::from(secs)).abs() >= 0.5 {
+                scope.change_key(
+                    timer,
+                    format!(
+                        "it is {part} of the preferred lifetime, which is about {:.0} s",
+                        part * preferred
+                    ),
+                );
+            }
+            part
+        };
+        let t2 = part("rebind-timer", "t2-percent", 0.8, 1.0);
+        Self { preferred_secs, valid_secs, parts: [part("renew-timer", "t1-percent", 0.5, t2), t2] }
+    }
+
+    /// A host outside the pools would otherwise have those of its link's first pool.
+    pub(super) fn write_for_host(self, table: &mut Table) {
+        table.set("preferred_lifetime", lifetime(self.preferred_secs));
+        table.set("valid_lifetime", lifetime(self.valid_secs));
+    }
+
+    /// Writes them under these keys, with the comments of a scope.
+    pub(super) fn write(self, [preferred, valid]: [&'static str; 2], scope: &Node, table: &mut Table) {
+        table.set_with(preferred, lifetime(self.preferred_secs), scope.comments_of("preferred-lifetime"));
+        table.set_with(valid, lifetime(self.valid_secs), scope.comments_of("valid-lifetime"));
+        table.set_with("t1", self.parts[0], scope.comments_of("renew-timer"));
+        table.set_with("t2", self.parts[1], scope.comments_of("rebind-timer"));
+    }
+}
+
+/// Widens the bounds of all pools to the lifetimes of the classes, since Kea has no such bounds. `others` are those of the
+/// server and its subnets.
+pub(super) fn write_bounds(server: &Node, others: &[Lifetimes], table: &mut Table) {
+    let of_classes = |key| -> Vec<u32> {
+        server
+            .list("client-classes")
+            .iter()
+            .filter_map(|class| class.number(key))
+            .filter(|secs| *secs > 0)
+            .collect()
+    };
+    let (mut preferred, mut valid) = (of_classes("preferred-lifetime"), of_classes("valid-lifetime"));
+    if preferred.is_empty() && valid.is_empty() {
+        return;
+    }
+    preferred.extend(others.iter().map(|other| other.preferred_secs));
+    valid.extend(others.iter().map(|other| other.valid_secs));
+    let ends = |all: &[u32]| (all.iter().copied().min().unwrap_or(0), all.iter().copied().max().unwrap_or(0));
+    let (preferred, valid) = (ends(&preferred), ends(&valid));
+    let why = vec!["The bounds leave room for the lifetimes of the classes.".to_owned()];
+    table.set_with("preferred_min", lifetime(preferred.0.min(valid.0)), why);
+    table.set("preferred_max", lifetime(preferred.1.min(valid.1)));
+    table.set("valid_min", lifetime(valid.0));
+    table.set("valid_max", lifetime(valid.1));
+}

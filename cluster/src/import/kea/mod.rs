@@ -1,0 +1,200 @@
+//! Converts Kea's configuration for DHCPv6 (docs/moving-from-kea.md).
+//!
+//! `json` reads the file into `node`s. Whoever reads a parameter from a node counts it as taken, and may say that it is
+//! changed or left out. At the end `verdicts` goes through all nodes, so that none is passed over in silence.
+
+mod classes;
+mod definitions;
+mod hosts;
+mod json;
+mod lifetimes;
+mod links;
+mod node;
+mod options;
+mod pools;
+mod values;
+mod verdicts;
+
+use std::path::Path;
+
+use leasehold_proto::expression::kea_names;
+use leasehold_proto::options::{catalogue, octets_text};
+
+use super::draft::{Names, Table, comment};
+use super::report::Report;
+use super::{Arguments, Imported};
+use crate::config::NetworkConfig;
+use classes::Classes;
+use definitions::Definitions;
+use lifetimes::Lifetimes;
+use node::Node;
+
+/// The option that Kea always takes from relays.
+const ERP_LOCAL_DOMAIN: u16 = 65;
+
+struct Conversion<'k> {
+    server: &'k Node,
+    definitions: Definitions<'k>,
+    classes: Classes<'k>,
+    /// Those of the server.
+    lifetimes: Lifetimes,
+    /// Links, pools and hosts.
+    tables: Vec<Table>,
+    link_names: Names,
+    pool_names: Names,
+    host_names: Names,
+    /// Whether a pool is open to all, and its name.
+    pools: Vec<(bool, String)>,
+    /// The place of each host among the tables, and its reservation.
+    hosts: Vec<(usize, &'k Node)>,
+    /// For each subnet, whether global reservations count in it.
+    global_hosts: Vec<bool>,
+}
+
+pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
+    let root = json::read(&arguments.file)?;
+    let server = server_of(&root).ok_or_else(|| {
+        format!(
+            "{}: has no \"Dhcp6\": name the file of kea-dhcp6, not that of kea-dhcp4",
+            arguments.file.display()
+        )
+    })?;
+    let (mut head, mut report) = (Vec::new(), Report::default());
+    let first = comment(&[root.comments.take(), server.comments.take()].concat());
+    let mut conversion = Conversion {
+        server,
+        definitions: Definitions::read(server, &mut head),
+        classes: Classes::new(server),
+        lifetimes: Lifetimes::of(&[server]),
+        tables: Vec::new(),
+        link_names: Names::default(),
+        pool_names: Names::default(),
+        host_names: Names::default(),
+        pools: Vec::new(),
+        hosts: Vec::new(),
+        global_hosts: Vec::new(),
+    };
+    let preference = conversion.definitions.preference(server);
+    let links = links::group(server);
+    head.extend(conversion.globals(&links));
+    conversion.links(&links);
+    conversion.hosts(None, &[server], 0);
+    let relationship = conversion.relationship(arguments, preference, &mut report);
+    let Conversion { classes, definitions, mut tables, hosts, .. } = conversion;
+    head.extend(classes.tables(server, &definitions));
+    let rest = Some(comment(&root.take_comments())).filter(|rest| !rest.is_empty());
+    let rest =
+        rest.map(|rest| format!("# Kea's file also had these comments:\n#\n{rest}")).unwrap_or_default();
+    let text = |tables: &[Table]| {
+        let all: String = head.iter().chain(tables).chain([&relationship]).map(Table::text).collect();
+        format!("{first}\n{all}{rest}").trim_start().to_owned()
+    };
+    // Kea checks little of a reservation. One that is refused here must not keep the whole file from being used.
+    for error in
+        NetworkConfig::from_text(Path::new(""), &text(&tables)).err().into_iter().flat_map(|errors| errors.0)
+    {
+        let number =
+            error.field.strip_prefix("host[").and_then(|rest| rest.split_once(']')?.0.parse::<usize>().ok());
+        if let Some((at, node)) =
+            number.and_then(|number| hosts.get(number.checked_sub(1)?)).filter(|_| !error.is_warning)
+        {
+            node.refuse::<()>(format!("{}. The file has the host as a comment", error.message));
+            tables[*at].is_struck = true;
+        }
+    }
+    verdicts::collect(server, "", "", &mut report.entries);
+    if let node::Json::Map(members) = &root.value {
+        for (key, node) in members.iter().filter(|(key, _)| key != "Dhcp6" && root.get("Dhcp6").is_some()) {
+            verdicts::collect(node, key, key, &mut report.entries);
+        }
+    }
+    Ok(Imported { text: text(&tables), report })
+}
+
+/// The server's configuration, in a file or in the answer to `config-get`.
+fn server_of(root: &Node) -> Option<&Node> {
+    let top = if let node::Json::List(answers) = &root.value { answers.first()? } else { root };
+    top.get("arguments").unwrap_or(top).get("Dhcp6")
+}
+
+impl Conversion<'_> {
+    fn globals(&self, links: &[Vec<links::Subnet<'_>>]) -> [Table; 3] {
+        let [mut server, mut lifetimes, mut options] =
+            ["[server]", "[lifetimes]", "[options]"].map(Table::new);
+        let key = "relay-supplied-options";
+        let code = |text: &&str| {
+            let code = text.parse().ok().or_else(|| Some(kea_names().find(|(name, _)| name == text)?.1));
+            code.or_else(|| self.server.get(key)?.refuse(format!("`{text}` is no known option")))
+        };
+        let codes: Option<Vec<u16>> = self.server.texts(&[key]).iter().map(code).collect();
+        if let Some(codes) = codes.filter(|codes| !codes.is_empty()) {
+            let (codes, barred): (Vec<u16>, Vec<u16>) = codes.iter().partition(|code| {
+                catalogue::reserved(**code).or_else(|| catalogue::reserved_since(**code)).is_none()
+            });
+            if !barred.is_empty() {
+                self.server.change_key(
+                    key,
+                    format!("relays may not supply {barred:?}, which the protocol itself uses"),
+                );
+            }
+            let codes: std::collections::BTreeSet<u32> =
+                codes.into_iter().chain([ERP_LOCAL_DOMAIN]).map(u32::from).collect();
+            server.set_with("relay_supplied", Vec::from_iter(codes), self.server.comments_of(key));
+        }
+        self.lifetimes.write(["preferred", "valid"], self.server, &mut lifetimes);
+        let of_subnets = links.iter().flatten().map(|subnet| Lifetimes::of(&subnet.scopes));
+        lifetimes::write_bounds(
+            self.server,
+            &Vec::from_iter(of_subnets.chain([self.lifetimes])),
+            &mut lifetimes,
+        );
+        self.definitions.write(self.definitions.options(&[self.server], 1), &[self.server], &mut options);
+        [server, lifetimes, options]
+    }
+
+    fn relationship(&mut self, arguments: &Arguments, preference: Option<u8>, report: &mut Report) -> Table {
+        let mut table = Table::new("[[relationship]]");
+        table.set("name", "kea");
+        ["primary", "secondary"]
+            .into_iter()
+            .zip(&arguments.frontend)
+            .for_each(|(key, name)| table.set(key, name.as_str()));
+        // A pool for some clients must be tried before one for all.
+        self.pools.sort_by_key(|(is_open, _)| *is_open);
+        table.set("pools", self.pools.iter().map(|(_, name)| name.as_str()).collect::<Vec<_>>());
+        preference.into_iter().for_each(|value| table.set("preference", value));
+        let duid = match &arguments.server_duid {
+            Some(duid) => {
+                self.server.refuse_key("server-id", "--server-duid counts");
+                Some(duid.as_bytes().to_vec())
+            }
+            None => self.server.get("server-id").and_then(server_duid),
+        };
+        match duid {
+            Some(duid) => table.set_with("server_duid", octets_text(&duid), self.server.comments_of("server-id")),
+            None => report.notes.push(
+                "clients know Kea by its DUID, and their Renews get no answer from a server with another. Give it by \
+                 --server-duid \"$(cat /var/lib/kea/kea-dhcp6-serverid)\""
+                    .to_owned(),
+            ),
+        }
+        table
+    }
+}
+
+/// The DUID, if `server-id` leaves nothing of it to Kea. Source: RFC 9915 §11.
+fn server_duid(node: &Node) -> Option<Vec<u8>> {
+    let number = |key| node.number(key).filter(|number| *number > 0).map(u32::to_be_bytes);
+    let (hardware, time, enterprise) =
+        (number("htype").unwrap_or([0, 0, 0, 1]), number("time"), number("enterprise-id"));
+    node.flag("persist");
+    let head = match node.text("type") {
+        Some("LLT") => time.map(|time| [&[0, 1], &hardware[2..], &time].concat()),
+        Some("EN") => Some([&[0, 2][..], &enterprise.unwrap_or(2495u32.to_be_bytes())].concat()),
+        Some("LL") => Some([&[0, 3], &hardware[2..]].concat()),
+        _ => None,
+    };
+    let whole =
+        head.zip(node.text("identifier").and_then(values::binary)).map(|(head, rest)| [head, rest].concat());
+    whole.or_else(|| node.refuse("Kea made up a part of its DUID: give the whole by --server-duid"))
+}

@@ -1,0 +1,209 @@
+//! Converts Kea's `option-data`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use leasehold_proto::options::{DATA_LEN_MAX, catalogue, enterprise_of, is_requestable};
+use leasehold_proto::v1::{DhcpOption, DhcpOptions};
+
+use super::definitions::{Definition, Definitions, TOP, enterprise, space};
+use super::node::{Node, Scopes};
+use super::values;
+use crate::config::options_table;
+use crate::import::draft::Table;
+
+const PREFERENCE: u16 = 7;
+const VENDOR_OPTS: u16 = 17;
+const NTP_SERVER: u16 = 56;
+/// The most entries in one list.
+const ENTRIES_MAX: usize = 1024;
+
+/// What tells options apart where one replaces another: the code, and the enterprise.
+pub(super) type OptionKey = (u32, Option<u32>);
+
+pub(super) fn key(option: &DhcpOption) -> OptionKey {
+    (option.code, u16::try_from(option.code).ok().and_then(|code| enterprise_of(code, &option.data)))
+}
+
+/// An entry of `option-data` that can be sent.
+struct Entry<'k> {
+    node: &'k Node,
+    space: &'k str,
+    definition: Definition<'k>,
+    data: Vec<u8>,
+    is_forced: bool,
+}
+
+impl<'k> Definitions<'k> {
+    /// The options of the first `own` scopes. The others add to a vendor's options, which replace each other whole here.
+    pub(super) fn options(&self, scopes: &Scopes<'k>, own: usize) -> Vec<DhcpOption> {
+        let has_own = scopes[..own].iter().any(|scope| !scope.list("option-data").is_empty());
+        let entries: Vec<Vec<Entry<'k>>> =
+            scopes.iter().filter(|_| has_own).map(|scope| self.entries(scope)).collect();
+        let mut options: Vec<DhcpOption> = Vec::new();
+        for entries in entries.iter().take(own) {
+            let inner: BTreeSet<OptionKey> = options.iter().map(key).collect();
+            options.extend(self.of_scope(entries).into_iter().filter(|option| !inner.contains(&key(option))));
+        }
+        // In Kea `always-send` holds for the code, whichever place gives the value.
+        for entry in entries.iter().flatten().filter(|entry| entry.is_forced && entry.space == TOP) {
+            let same = options.iter_mut().filter(|option| option.code == u32::from(entry.definition.code));
+            same.for_each(|option| option.forced = true);
+        }
+        let vendors: BTreeSet<u32> = entries.iter().take(own).flatten().filter_map(Entry::vendor).collect();
+        options.extend(vendors.into_iter().filter_map(|vendor| self.of_vendor(vendor, &entries)));
+        options
+    }
+
+    /// Writes options into a table, with the comments that a scope has on them.
+    pub(super) fn write(&self, options: Vec<DhcpOption>, scopes: &Scopes<'k>, table: &mut Table) {
+        table.options = options_table(&self.dictionary, &DhcpOptions { options, ..DhcpOptions::default() });
+        table.option_comments = scopes.iter().flat_map(|scope| scope.comments_of("option-data")).collect();
+    }
+
+    /// The Preference of the server or of a class.
+    pub(super) fn preference(&self, scope: &'k Node) -> Option<u8> {
+        let is_it =
+            |node: &&'k Node| space(node) == TOP && self.of(node).is_ok_and(|known| known.code == PREFERENCE);
+        let entry = self.entry(scope.list("option-data").iter().find(is_it)?)?;
+        entry.node.change("it is the key `preference`, and is sent in every Advertise");
+        entry.data.first().copied()
+    }
+
+    fn entries(&self, scope: &'k Node) -> Vec<Entry<'k>> {
+        let nodes = scope.list("option-data");
+        for node in nodes.iter().skip(ENTRIES_MAX) {
+            node.refuse::<()>("the list has too many options");
+        }
+        nodes.iter().take(ENTRIES_MAX).filter_map(|node| self.entry(node)).collect()
+    }
+
+    fn entry(&self, node: &'k Node) -> Option<Entry<'k>> {
+        if node.flag("never-send") == Some(true) {
+            return node.refuse("an option cannot be held back: take it out of the wider place, and give it to those who need it");
+        }
+        if !node.texts(&["client-classes"]).is_empty() {
+            return node.refuse("give this option to a class whose test has member(), and link() or pool()");
+        }
+        let definition = self.of(node).map_or_else(|why| node.refuse(why), Some)?;
+        let space = space(node);
+        if let Some(reserved) =
+            catalogue::reserved(definition.code).filter(|_| space == TOP && definition.code != PREFERENCE)
+        {
+            return node
+                .refuse(format!("option {} cannot be configured: {}", definition.code, reserved.what));
+        }
+        let text = node.text("data").unwrap_or_default();
+        let data = if node.flag("csv-format") == Some(false) || definition.types == ["binary"] {
+            values::binary(text)
+                .map(|data| (data, false))
+                .ok_or_else(|| "its data are not hexadecimal".to_owned())
+        } else {
+            values::encode(&definition.types, definition.is_array, text)
+        };
+        let (data, has_more) = data.map_or_else(|why| node.refuse(why), Some)?;
+        if has_more {
+            node.change_key(
+                "data",
+                "it has more values than its type, and as in Kea the last ones are not sent",
+            );
+        }
+        Some(Entry { node, space, definition, data, is_forced: node.flag("always-send") == Some(true) })
+    }
+
+    fn of_scope(&self, entries: &[Entry<'k>]) -> Vec<DhcpOption> {
+        let mut options: Vec<DhcpOption> = Vec::new();
+        for entry in entries.iter().filter(|entry| entry.vendor().is_none()) {
+            let (node, code) = (entry.node, entry.definition.code);
+            if entry.space != TOP {
+                if !entries.iter().any(|outer| outer.definition.encloses == Some(entry.space)) {
+                    node.refuse::<()>(format!("no option in this list encloses the space {}", entry.space));
+                }
+                continue;
+            }
+            if code == PREFERENCE {
+                if node.verdict().is_none() {
+                    node.refuse::<()>(
+                        "only the server and classes have a `preference`: make a class with link()",
+                    );
+                }
+                continue;
+            }
+            // RFC 5908 has one server in each option.
+            let each = match code {
+                NTP_SERVER if entry.data.is_empty() => inside(entry, entries, &mut (DATA_LEN_MAX + 1)),
+                _ => vec![
+                    [entry.data.clone(), inside(entry, entries, &mut (DATA_LEN_MAX + 1)).concat()].concat(),
+                ],
+            };
+            for data in each {
+                let option = DhcpOption { code: code.into(), data, forced: entry.is_forced };
+                let is_second = options.iter().any(|other| key(other) == key(&option));
+                if is_second && (key(&option).1.is_some() || !self.dictionary.is_repeatable(code)) {
+                    node.refuse::<()>("the list has this option already");
+                } else if !option.forced && !is_requestable(code) {
+                    node.refuse::<()>(
+                        "no client may ask for it: write it into `options` and `force` if all are to get it",
+                    );
+                } else {
+                    options.extend(self.checked(option, node));
+                }
+            }
+        }
+        options
+    }
+
+    fn checked(&self, option: DhcpOption, node: &Node) -> Option<DhcpOption> {
+        let checked = self.dictionary.check(option.code, &option.data);
+        let checked = checked.and_then(|()| self.dictionary.check_new(option.code, &option.data));
+        checked.map_or_else(|error| node.refuse(error.to_string()), |()| Some(option))
+    }
+
+    fn of_vendor(&self, vendor: u32, scopes: &[Vec<Entry<'k>>]) -> Option<DhcpOption> {
+        let (mut inner, mut forced, mut first) = (BTreeMap::new(), false, None);
+        for entries in scopes {
+            for entry in entries.iter().filter(|entry| entry.vendor() == Some(vendor)) {
+                first = first.or(Some(entry.node));
+                forced |= entry.is_forced;
+                let octets = if entry.space == TOP {
+                    (0, entry.data[4..].to_vec())
+                } else {
+                    entry.node.change("a client that asks for option 17 gets all options of this vendor");
+                    if entry.is_forced {
+                        entry.node.change_key(
+                            "always-send",
+                            "all clients get this vendor's options, not only those that name the vendor",
+                        );
+                    }
+                    (entry.definition.code, wrapped(entry, entries, &mut (DATA_LEN_MAX + 1)))
+                };
+                inner.entry(octets.0).or_insert(octets.1);
+            }
+        }
+        let data = vendor.to_be_bytes().into_iter().chain(inner.into_values().flatten()).collect();
+        self.checked(DhcpOption { code: VENDOR_OPTS.into(), data, forced }, first?)
+    }
+}
+
+impl Entry<'_> {
+    /// The vendor whose option it is, or whose options it holds.
+    fn vendor(&self) -> Option<u32> {
+        let is_holder = self.space == TOP && self.definition.code == VENDOR_OPTS;
+        if is_holder { enterprise_of(VENDOR_OPTS, &self.data) } else { enterprise(self.space) }
+    }
+}
+
+/// The options inside one, each with its code and length. `left`: how many octets may yet be made. Spaces that enclose
+/// each other end there, and give an option that is refused for its length.
+fn inside(outer: &Entry<'_>, entries: &[Entry<'_>], left: &mut usize) -> Vec<Vec<u8>> {
+    let mut inner: Vec<_> =
+        entries.iter().filter(|entry| outer.definition.encloses == Some(entry.space)).collect();
+    inner.sort_by_key(|entry| entry.definition.code);
+    inner.iter().map_while(|entry| (*left > 0).then(|| wrapped(entry, entries, left))).collect()
+}
+
+fn wrapped(entry: &Entry<'_>, entries: &[Entry<'_>], left: &mut usize) -> Vec<u8> {
+    *left = left.saturating_sub(4 + entry.data.len());
+    let data = [entry.data.clone(), inside(entry, entries, left).concat()].concat();
+    let len = u16::try_from(data.len()).unwrap_or(u16::MAX);
+    [&entry.definition.code.to_be_bytes(), &len.to_be_bytes(), &data[..]].concat()
+}

@@ -1,0 +1,150 @@
+//! Converts the pools of one of Kea's subnets.
+
+use std::net::Ipv6Addr;
+
+use leasehold_proto::words::Prefix;
+
+use super::Conversion;
+use super::lifetimes::{Lifetimes, lifetime};
+use super::links::Subnet;
+use super::node::{Node, inherited};
+use super::values;
+use crate::import::draft::Table;
+
+/// Kea's default, and ours.
+const QUARANTINE_SECS: u32 = 86_400;
+
+impl<'k> Conversion<'k> {
+    /// The first `inherited_len` scopes of the subnet have options and guards that its link does not have.
+    pub(super) fn pools(&mut self, link: &str, subnet: &Subnet<'k>, inherited_len: usize) {
+        let (node, lifetimes) = (subnet.scopes[0], Lifetimes::of(&subnet.scopes));
+        // Its options are judged even if no pool and no host gets them.
+        self.definitions.options(&subnet.scopes, inherited_len);
+        for (list, allocator) in [("pools", "allocator"), ("pd-pools", "pd-allocator")] {
+            let allocator = inherited(&subnet.scopes, allocator, Node::text).map(|(name, _)| name);
+            for pool in node.list(list) {
+                let is_delegated = list == "pd-pools";
+                let name = self
+                    .pool_names
+                    .give(&(subnet.name() + if is_delegated { "-prefixes" } else { "-addresses" }));
+                let mut table = Table::new("[[pool]]");
+                table.comments = [node.get(list), Some(pool)]
+                    .into_iter()
+                    .flatten()
+                    .flat_map(|node| node.comments.take())
+                    .collect();
+                table.set("name", name.as_str());
+                table.set("link", link);
+                if let Err(why) =
+                    if is_delegated { prefixes(pool, &mut table) } else { addresses(pool, &mut table) }
+                {
+                    pool.refuse::<()>(why);
+                    continue;
+                }
+                if lifetimes != self.lifetimes {
+                    lifetimes.write(["preferred_lifetime", "valid_lifetime"], node, &mut table);
+                }
+                if allocator == Some("iterative") {
+                    table.set("allocator", "in-order");
+                }
+                if let Some(secs) =
+                    self.server.number("decline-probation-period").filter(|secs| *secs != QUARANTINE_SECS)
+                {
+                    table.set("decline_quarantine", lifetime(secs));
+                }
+                let scopes = [&[pool], &subnet.scopes[..]].concat();
+                let own = &scopes[..=inherited_len];
+                let classes = self.classes.guard(own);
+                self.pools.push((classes.is_empty(), name.clone()));
+                table.set("classes", classes);
+                let options = self.definitions.options(&scopes, own.len());
+                self.classes.note_place(&format!("pool('{name}')"), own, &options);
+                self.definitions.write(options, own, &mut table);
+                table.comments.extend(pool.take_comments());
+                self.tables.push(table);
+            }
+        }
+        for scope in
+            subnet.scopes[..inherited_len].iter().filter(|scope| !scope.list("option-data").is_empty())
+        {
+            scope.change("its link has other subnets too, so its options go only to its hosts and to clients with a lease of its pools");
+        }
+    }
+
+    /// Gives a link a pool that leases nothing, since only links with a pool are served.
+    pub(super) fn idle_pool(&mut self, link: &str, subnet: &Subnet<'k>) {
+        let name = self.pool_names.give(&format!("{link}-idle"));
+        let address = Ipv6Addr::from_bits(subnet.prefix.last_bits().min(subnet.prefix.bits() | 1));
+        let mut table = Table::new("[[pool]]");
+        table.comments = vec!["A link needs a pool to be served. Nobody gets this address.".to_owned()];
+        table.set("name", name.as_str());
+        table.set("link", link);
+        table.set("addresses", format!("{address}/128"));
+        table.set("renew_only", true);
+        Lifetimes::of(&subnet.scopes).write(
+            ["preferred_lifetime", "valid_lifetime"],
+            subnet.scopes[0],
+            &mut table,
+        );
+        subnet.scopes[0].change(format!("it has no pool, and gets {name}, which leases nothing"));
+        self.tables.push(table);
+        self.pools.push((true, name));
+    }
+}
+
+fn prefix_under(pool: &Node, address: &str, length: &str) -> Option<Prefix> {
+    let (address, length) = (pool.text(address), pool.number(length));
+    Prefix::containing(address?.trim().parse::<Ipv6Addr>().ok()?.to_bits(), length?).ok()
+}
+
+/// The prefixes that a subnet's pools and reservations delegate.
+pub(super) fn delegated_in(subnet: &Node) -> impl Iterator<Item = Prefix> {
+    let reserved = subnet
+        .list("reservations")
+        .iter()
+        .flat_map(|host| host.texts(&["prefixes"]))
+        .filter_map(values::prefix);
+    subnet
+        .list("pd-pools")
+        .iter()
+        .filter_map(|pool| prefix_under(pool, "prefix", "prefix-len"))
+        .chain(reserved)
+}
+
+fn addresses(pool: &Node, table: &mut Table) -> Result<(), &'static str> {
+    let text = pool.text("pool").unwrap_or_default();
+    let address = |text: &str| text.trim().parse::<Ipv6Addr>().ok();
+    let span = text
+        .split_once('-')
+        .and_then(|(first, last)| Some(format!("{}-{}", address(first)?, address(last)?)));
+    let ours = span.or_else(|| Some(values::prefix(text)?.to_string()));
+    table.set_with(
+        "addresses",
+        ours.ok_or("`pool` is neither a prefix nor FIRST - LAST")?,
+        pool.comments_of("pool"),
+    );
+    Ok(())
+}
+
+fn prefixes(pool: &Node, table: &mut Table) -> Result<(), &'static str> {
+    let prefix =
+        prefix_under(pool, "prefix", "prefix-len").ok_or("`prefix` and `prefix-len` are no prefix")?;
+    let length = pool
+        .number("delegated-len")
+        .filter(|bits| *bits <= 128)
+        .ok_or("it lacks a `delegated-len` up to 128")?;
+    table.set_with("prefixes", prefix.to_string(), pool.comments_of("prefix"));
+    table.set_with("delegated_length", length, pool.comments_of("delegated-len"));
+    if let Some(excluded) =
+        prefix_under(pool, "excluded-prefix", "excluded-prefix-len").filter(|part| part.len_bits() > 0)
+    {
+        // Kea too takes only the bits that follow the delegated prefix.
+        let inside = excluded.bits() & u128::MAX.checked_shr(length).unwrap_or(0);
+        let number = i64::try_from(inside >> (128 - excluded.len_bits()))
+            .map_err(|_| "its excluded prefix is too long")?;
+        table.set_with("exclude_length", excluded.len_bits(), pool.comments_of("excluded-prefix"));
+        table.set("exclude_subnet", number);
+        pool.change_key("excluded-prefix", "only clients that ask for option 67 get prefixes of this pool");
+    }
+    Ok(())
+}

@@ -1,0 +1,123 @@
+//! Turns the `data` of Kea's options into octets, by Kea's types.
+
+use std::net::{Ipv4Addr, Ipv6Addr};
+
+use leasehold_proto::options::{Dictionary, Value, encode_name, octets_of};
+use leasehold_proto::words::Prefix;
+
+/// Reads octets as Kea writes them: hexadecimal digits, parted by colons, spaces or nothing, or text in single quotes.
+pub(super) fn binary(text: &str) -> Option<Vec<u8>> {
+    let text = text.trim();
+    if let Some(quoted) = text.strip_prefix('\'').and_then(|text| text.strip_suffix('\'')) {
+        return Some(quoted.into());
+    }
+    let digits = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")).unwrap_or(text);
+    let even = digits.split([':', ' ']).map(|group| format!("{}{group}", &"0"[..group.len() % 2]));
+    octets_of(&format!("0x{}", even.collect::<String>())).ok()
+}
+
+/// The values between commas. A backslash keeps a comma, or another backslash, in its value.
+fn split(data: &str) -> Vec<String> {
+    let (mut values, mut value, mut chars) = (Vec::new(), String::new(), data.chars().peekable());
+    while let Some(c) = chars.next() {
+        match c {
+            ',' => values.push(std::mem::take(&mut value)),
+            '\\' => value.push(chars.next_if(|next| [',', '\\'].contains(next)).unwrap_or('\\')),
+            c => value.push(c),
+        }
+    }
+    values.push(value);
+    values.iter().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty()).collect()
+}
+
+/// The octets of a list of values, and whether values were left over. In an array the last type repeats.
+pub(super) fn encode(types: &[&str], is_array: bool, data: &str) -> Result<(Vec<u8>, bool), String> {
+    let values = split(data);
+    match types {
+        ["empty"] => return Ok((Vec::new(), !values.is_empty())),
+        ["dnr"] => return resolver(&values).map(|octets| (octets, false)),
+        _ if values.len() < types.len() => {
+            return Err(format!("its data lack a value of type {}", types[values.len()]));
+        }
+        _ => {}
+    }
+    let again = types.last().filter(|_| is_array).into_iter().cycle();
+    let each =
+        types.iter().chain(again).zip(&values).map(|(kind, value)| {
+            one(kind, value).ok_or_else(|| format!("`{value}` is no value of type {kind}"))
+        });
+    Ok((each.collect::<Result<Vec<_>, _>>()?.concat(), !is_array && values.len() > types.len()))
+}
+
+fn number(text: &str) -> Option<i64> {
+    let hex = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")).unwrap_or(text);
+    text.parse().or_else(|_| i64::from_str_radix(hex, 16)).ok()
+}
+
+fn one(kind: &str, text: &str) -> Option<Vec<u8>> {
+    Some(match kind {
+        "string" => text.into(),
+        "binary" => binary(text)?,
+        "boolean" => match text.to_ascii_lowercase().as_str() {
+            "false" | "0" => vec![0],
+            "true" | "1" => vec![1],
+            _ => return None,
+        },
+        "uint8" => u8::try_from(number(text)?).ok()?.to_be_bytes().into(),
+        "uint16" => u16::try_from(number(text)?).ok()?.to_be_bytes().into(),
+        "uint32" => u32::try_from(number(text)?).ok()?.to_be_bytes().into(),
+        "int8" => i8::try_from(number(text)?).ok()?.to_be_bytes().into(),
+        "int16" => i16::try_from(number(text)?).ok()?.to_be_bytes().into(),
+        "int32" => i32::try_from(number(text)?).ok()?.to_be_bytes().into(),
+        "ipv4-address" => text.parse::<Ipv4Addr>().ok()?.octets().into(),
+        "ipv6-address" => text.parse::<Ipv6Addr>().ok()?.octets().into(),
+        "ipv6-prefix" => {
+            let prefix = prefix(text)?;
+            [&[prefix.len_bits()], &prefix.ip().octets()[..prefix.len_bits().div_ceil(8).into()]].concat()
+        }
+        "psid" => {
+            let (id, len) = text.split_once('/')?;
+            let len: u8 = len.trim().parse().ok().filter(|len| *len <= 16)?;
+            let id = u16::try_from(u64::from(id.trim().parse::<u16>().ok()?) << (16 - len)).ok()?;
+            [&[len], &id.to_be_bytes()[..]].concat()
+        }
+        "tuple" => [&u16::try_from(text.len()).ok()?.to_be_bytes(), text.as_bytes()].concat(),
+        "fqdn" => encode_name(text).ok()?,
+        _ => return None,
+    })
+}
+
+/// Reads a prefix, which may have the bits of a host.
+pub(super) fn prefix(text: &str) -> Option<Prefix> {
+    let (address, length) = text.split_once('/')?;
+    Prefix::containing(address.trim().parse::<Ipv6Addr>().ok()?.to_bits(), length.trim().parse().ok()?).ok()
+}
+
+/// Kea's notation for an encrypted resolver (RFC 9463): priority, name, addresses, parameters.
+fn resolver(values: &[String]) -> Result<Vec<u8>, String> {
+    let text = |text: &str| Value::Text(text.to_owned());
+    let whole = |text: &str| text.parse().map(Value::Integer).map_err(|_| format!("`{text}` is no number"));
+    let parameter = |said: &str| {
+        let (key, value) = said.split_once('=').unwrap_or((said, ""));
+        let value = match key {
+            "alpn" => Value::List(value.split(',').map(text).collect()),
+            "port" => whole(value)?,
+            _ => text(value),
+        };
+        Ok((key.to_owned(), value))
+    };
+    let field = |(key, value): (&str, &String)| {
+        let value = match key {
+            "priority" => whole(value)?,
+            "name" => text(value),
+            "addresses" => Value::List(value.split_whitespace().map(text).collect()),
+            _ => Value::Table(value.split_whitespace().map(parameter).collect::<Result<_, String>>()?),
+        };
+        Ok((key.to_owned(), value))
+    };
+    let fields = ["priority", "name", "addresses", "parameters"].into_iter().zip(values).map(field);
+    let value = Value::List(vec![Value::Table(fields.collect::<Result<_, String>>()?)]);
+    let instances =
+        Dictionary::default().encode("encrypted_dns", &value).map_err(|error| error.to_string())?;
+    Ok(instances.into_iter().flat_map(|instance| instance.data).collect())
+}

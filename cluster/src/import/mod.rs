@@ -1,0 +1,93 @@
+//! `leasehold import`: makes a network file of another server's configuration, and reports what became of each parameter.
+
+mod draft;
+mod kea;
+mod report;
+#[cfg(test)]
+mod tests;
+
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use leasehold_proto::words::{Duid, FrontendId};
+
+use crate::config::{ConfigErrors, NetworkConfig};
+use crate::exit::{ExitKind, Failure};
+use crate::output;
+use report::Report;
+
+/// Arguments of `leasehold import`.
+#[derive(Args, Debug)]
+pub struct ImportCommand {
+    #[command(subcommand)]
+    from: Server,
+}
+
+#[derive(Subcommand, Debug)]
+enum Server {
+    /// Convert Kea's kea-dhcp6.conf.
+    Kea(Arguments),
+}
+
+#[derive(Args, Debug)]
+struct Arguments {
+    /// The configuration of the old server.
+    file: PathBuf,
+    /// The network file to write. It must not be there yet [default: standard output].
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// The one or two frontends that take the old server's place.
+    #[arg(long, value_name = "NAME", value_delimiter = ',', default_value = "fe-a,fe-b", value_parser = FrontendId::new)]
+    frontend: Vec<FrontendId>,
+    /// The old server's DUID, by which its clients know it. Kea has it in /var/lib/kea/kea-dhcp6-serverid.
+    #[arg(long, value_name = "DUID", value_parser = crate::admin::parse_duid)]
+    server_duid: Option<Duid>,
+    /// List also the parameters that are taken as they are.
+    #[arg(long)]
+    all: bool,
+}
+
+/// A converted configuration.
+struct Imported {
+    text: String,
+    report: Report,
+}
+
+/// Runs `leasehold import`.
+///
+/// # Errors
+/// The file cannot be read or written, or the network file that was written needs mending.
+pub fn run(command: &ImportCommand) -> Result<(), Failure> {
+    let Server::Kea(arguments) = &command.from;
+    if arguments.frontend.len() > 2 {
+        return Err(Failure::new(
+            ExitKind::Usage,
+            "name one or two frontends, and add others to the file later",
+        ));
+    }
+    let Imported { text, report } =
+        kea::import(arguments).map_err(|why| Failure::new(ExitKind::Configuration, why))?;
+    match &arguments.out {
+        Some(path) => write_new(path, &text)?,
+        None => output::print(text.trim_end())?,
+    }
+    output::tell(report.text(arguments.all));
+    let name = arguments.out.as_deref().unwrap_or(Path::new("the network file"));
+    NetworkConfig::from_text(name, &text).map(drop).map_err(|errors: ConfigErrors| {
+        Failure::new(
+            ExitKind::Configuration,
+            format!("\nThe network file is written, and needs mending:\n{errors}"),
+        )
+    })
+}
+
+fn write_new(path: &Path, text: &str) -> Result<(), Failure> {
+    let written = std::fs::File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
+    written.map_err(|error| {
+        Failure::new(
+            ExitKind::Other,
+            format!("cannot write {}: {error}; name another file with --out", path.display()),
+        )
+    })
+}

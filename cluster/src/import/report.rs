@@ -1,0 +1,52 @@
+//! What became of each parameter of the old server.
+
+use std::fmt::Write;
+
+use crate::output::harmless;
+
+/// In the order in which one outweighs the other, where a parameter counts in several places.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Verdict {
+    Taken,
+    Changed(String),
+    LeftOut(String),
+}
+
+#[derive(Debug)]
+pub(super) struct Entry {
+    /// File and line.
+    pub(super) place: String,
+    pub(super) parameter: String,
+    pub(super) verdict: Verdict,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Report {
+    pub(super) entries: Vec<Entry>,
+    /// What the operator has yet to do.
+    pub(super) notes: Vec<String>,
+}
+
+impl Report {
+    pub(super) fn text(&self, with_taken: bool) -> String {
+        let mut parts: [Vec<String>; 3] = Default::default();
+        for Entry { place, parameter, verdict } in &self.entries {
+            let (part, why) = match verdict {
+                Verdict::Taken => (0, String::new()),
+                Verdict::Changed(why) => (1, format!(": {why}")),
+                Verdict::LeftOut(why) => (2, format!(": {why}")),
+            };
+            parts[part].push(harmless(&format!("{place}: {parameter}{why}").replace('\n', " ")));
+        }
+        let titles = ["Taken", "Taken with a change", "Left out"];
+        let mut text = String::new();
+        for (title, lines) in
+            titles.iter().zip(&parts).skip((!with_taken).into()).filter(|(_, lines)| !lines.is_empty())
+        {
+            let _ = writeln!(text, "{title}:\n  {}\n", lines.join("\n  "));
+        }
+        text.extend(self.notes.iter().map(|note| format!("note: {note}\n")));
+        let [taken, changed, left_out] = parts.map(|lines| lines.len());
+        format!("{text}{taken} parameters taken, {changed} taken with a change, {left_out} left out")
+    }
+}
