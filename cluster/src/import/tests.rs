@@ -230,3 +230,14 @@ fn many_classes_share_one_list_of_the_links_whose_option_goes_first() {
     let text = format!(r#"{{ "Dhcp6": {{ "client-classes": [{classes}], "subnet6": [{subnets}] }} }}"#);
     assert_eq!(network(&import(&text)).classes.len(), 201);
 }
+
+#[test]
+fn a_reserved_prefix_has_its_subnets_lifetime_and_a_subnet_that_is_all_delegated_is_told() {
+    let imported = import(
+        r#"{ "Dhcp6": { "subnet6": [
+            { "subnet": "2001:db8:3::/48", "pd-pools": [{ "prefix": "2001:db8:3::", "prefix-len": 48, "delegated-len": 56 }] },
+            { "subnet": "2001:db8:2::/64", "valid-lifetime": 2600, "reservations": [{ "duid": "00030001", "prefixes": ["2001:db8:e000::/56"] }] }] } }"#,
+    );
+    assert_eq!(network(&imported).to_wire().hosts[0].valid_lifetime_secs, 2600);
+    assert!(imported.report.text(false).contains("subnet6[1].subnet: the link has it without"));
+}

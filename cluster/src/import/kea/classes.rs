@@ -176,7 +176,7 @@ impl<'k> Classes<'k> {
                 class.change("its `always-send` does not hold where a subnet or pool gives the value: write `force` there");
             }
             let other = self.names.give(&format!("{name}-options"));
-            class.change(format!("the options that subnets or pools have too are in class {other}, so that these still go first"));
+            class.change(format!("the options that subnets or pools have too are in {name}-options, so that these still go first"));
             let places = self.shared(places?, written);
             written.add(&other, Some(format!("member('{name}') and not {places}")), Vec::new());
             definitions.write(options, &[], written.last());

@@ -63,8 +63,12 @@ impl<'k> Conversion<'k> {
         table.set("addresses", node.texts(&["ip-addresses"]));
         table.set("prefixes", node.texts(&["prefixes"]));
         hostname.into_iter().for_each(|name| table.set("hostname", name));
-        if inherited_len > 0 {
+        let lacks_pool = !node.list("prefixes").is_empty() && scopes[0].list("pd-pools").is_empty();
+        if inherited_len > 0 || link.is_some() && lacks_pool {
             Lifetimes::of(scopes).write_for_host(&mut table);
+            if self.server.list("client-classes").iter().any(|class| class.get("valid-lifetime").is_some()) {
+                node.change("its fixed leases have the lifetimes of its subnet, whatever its classes say");
+            }
         }
         if is_guarded(&scopes[..inherited_len]) {
             node.change(

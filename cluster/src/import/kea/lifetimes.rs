@@ -59,7 +59,7 @@ impl Lifetimes {
         Self { preferred_secs, valid_secs, parts: [part("renew-timer", "t1-percent", 0.5, t2), t2] }
     }
 
-    /// A host outside the pools would otherwise have those of its link's first pool.
+    /// A host outside the pools would otherwise have those of its link's first pool of that kind, or the server's.
     pub(super) fn write_for_host(self, table: &mut Table) {
         table.set("preferred_lifetime", lifetime(self.preferred_secs));
         table.set("valid_lifetime", lifetime(self.valid_secs));

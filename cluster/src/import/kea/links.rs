@@ -13,6 +13,9 @@ use super::pools::delegated_in;
 use super::values;
 use crate::import::draft::Table;
 
+const DELEGATED: &str = "the link has it without the prefixes that are delegated. A relay whose link-address lies in these \
+    gets no answer until you write a `select` for it";
+
 pub(super) struct Subnet<'k> {
     /// The subnet, its shared network if it has one, and the server.
     pub(super) scopes: Vec<&'k Node>,
@@ -60,10 +63,8 @@ impl<'k> Subnet<'k> {
             let inside = delegated.range(part..=Prefix::address(part.last_bits())).next();
             match inside.filter(|inside| part.contains(**inside)) {
                 None => parts.push(part.to_string()),
-                Some(inside) if *inside == part => {}
+                Some(inside) if *inside == part => self.scopes[0].change_key("subnet", DELEGATED),
                 Some(_) => {
-                    self.scopes[0]
-                        .change_key("subnet", "the link has it without the prefixes that are delegated");
                     let half = |bits| Prefix::containing(bits, u32::from(part.len_bits()) + 1).ok();
                     left.extend([part.last_bits(), part.bits()].into_iter().filter_map(half));
                 }
