@@ -74,7 +74,12 @@ impl<'lab> Dhclient<'lab> {
         let folder = lab.folder().join(format!("dhclient-{node}"));
         fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
         let client = Self { lab, node, program, ask, folder, running: None, past_output: String::new() };
-        client.write("config", "also request dhcp6.name-servers, dhcp6.domain-search;\n")?;
+        // The IAID is a part of a random hardware address. As text, it may have a quotation mark that dhclient writes
+        // into its leases and cannot read again.
+        client.write(
+            "config",
+            "lease-id-format hex;\nalso request dhcp6.name-servers, dhcp6.domain-search;\n",
+        )?;
         let events = client.folder.join("events");
         client.write("script", &format!("#!/bin/sh\nevents={}\n{RECORD}{APPLY}", events.display()))?;
         let script = client.folder.join("script");

@@ -48,7 +48,7 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, anyhow, bail};
 
 /// How often a condition is checked while a test waits for it.
 const POLL: Duration = Duration::from_millis(20);
@@ -67,7 +67,8 @@ pub fn in_lab(test: &str, body: impl FnOnce(&Lab) -> Result<()>) -> Result<()> {
         return Ok(());
     }
     let lab = Lab::build()?;
-    body(&lab).with_context(|| format!("{test} failed; the logs end with:\n{}", lab.log_tails(60)))
+    // The cause comes first, since those who show a long output cut it.
+    body(&lab).map_err(|error| anyhow!("{test} failed: {error:#}\nThe logs end with:\n{}", lab.log_tails(60)))
 }
 
 /// Why network namespaces cannot be used here; `None` if they can.

@@ -16,10 +16,10 @@ use leasehold_tests::interop::{ENDLESS, Setup};
 use leasehold_tests::netns::relay::{self, Upstream};
 use leasehold_tests::netns::{Ask, Side};
 
-/// T1 is 20 s and T2 is 32 s. They must not be closer, since `systemd-networkd` may be ten seconds late. The valid
-/// lifetime is long enough for all clients to rebind.
+/// T1 is 28 s and T2 is 44 s. They must not be closer, since `systemd-networkd` may be ten seconds late for T1, and takes
+/// up to a tenth off T2. The valid lifetime is long enough for all clients to rebind.
 fn setup() -> Setup {
-    Setup { preferred_secs: 40, valid_secs: 80, ..Setup::default() }
+    Setup { preferred_secs: 56, valid_secs: 112, ..Setup::default() }
 }
 
 fn whole_life(test: &str, frontends: Frontends) {
