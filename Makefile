@@ -13,6 +13,7 @@ SOAK_SEEDS ?=
 NEMESIS_SECS ?= 600
 NEMESIS_ROUNDS ?=
 NEMESIS_SEED ?=
+MOVED_LEASES ?= 100000
 FUZZ_SECS ?= 3600
 # A program to pack in place of the one that scripts/dist-program.sh builds.
 PROGRAM ?=
@@ -22,13 +23,13 @@ UNIT := nextest run --locked --workspace --lib --test contract --test service
 # For tests, the workspace's own crates are compiled with less effort than for the program. Dependencies are the same.
 QUICKER := --config profile.release.debug=false --config profile.release.package.leasehold.opt-level=1 \
 	--config profile.release.package.leasehold-frontend.codegen-units=16
-OWN_TARGETS := soak latency nemesis sabotage
+OWN_TARGETS := soak latency nemesis sabotage moving_databases
 WHOLE_TESTS := $(filter-out $(OWN_TARGETS),$(basename $(notdir $(wildcard tests/tests/* cluster/tests/*))))
 WHOLE := nextest run --release --locked --workspace $(QUICKER) $(addprefix --test ,$(WHOLE_TESTS)) --profile whole
 # The rules can be switched off only in a build of its own, never in the program: tests/Cargo.toml says why. All members are
 # named, so that dependencies have the features that they have everywhere.
 SWITCHES := --locked --workspace --no-default-features --features leasehold-tests/sabotage --test sabotage
-BUILDING := build test unit whole manual alerts sabotage soak nemesis fuzz lint bench dist-program
+BUILDING := build test unit whole manual alerts sabotage soak nemesis moving fuzz lint bench dist-program
 
 .PHONY: help demo deb tarball package-test clean tools report $(BUILDING)
 help:
@@ -42,6 +43,7 @@ help:
 	@echo "make sabotage  each mechanism of the rules switched off: the simulation must find what goes wrong"
 	@echo "make soak    the simulation for SOAK_SECS seconds (600) or SOAK_SEEDS seeds: seeds a second, coverage"
 	@echo "make nemesis  real processes under faults, for NEMESIS_SECS seconds (600) or NEMESIS_ROUNDS, from NEMESIS_SEED; needs root"
+	@echo "make moving  MOVED_LEASES (100000) from Kea with a file, PostgreSQL and MariaDB, and back; from dhcpd; the shadow; needs root"
 	@echo "make fuzz    codec, engine and configuration under libFuzzer, FUZZ_SECS seconds (3600) each"
 	@echo "make build   the leasehold command, in $(LEASEHOLD)"
 	@echo "make bench   packet path, state machine, a whole cluster under load, Replies with the store away"
@@ -143,6 +145,11 @@ soak:
 nemesis: build
 	LEASEHOLD_NEMESIS_SECS=$(NEMESIS_SECS) LEASEHOLD_NEMESIS_ROUNDS=$(NEMESIS_ROUNDS) LEASEHOLD_NEMESIS_SEED=$(NEMESIS_SEED) \
 		cargo test --release --locked --workspace --test nemesis -- --nocapture
+
+moving: build
+	@scripts/setup.sh moving
+	LEASEHOLD_MOVED_LEASES=$(MOVED_LEASES) \
+		cargo test --release --locked --workspace --test moving --test moving_databases -- --nocapture --test-threads 1
 
 fuzz:
 	scripts/fuzz.sh $(FUZZ_SECS)

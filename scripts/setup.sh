@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the system packages that building needs, and those of a purpose, or prints the one line to run where it may not.
-# Usage: scripts/setup.sh [missing] [test | alerts | deb | package-test]; `missing` only names them.
+# Usage: scripts/setup.sh [missing] [test | alerts | moving | deb | package-test]; `missing` only names them.
 set -euo pipefail
 only_name=false
 if [ "${1:-}" = missing ]; then only_name=true; shift; fi
@@ -32,6 +32,12 @@ if [ "${1:-}" = test ] || [ "${1:-}" = alerts ]; then
     need e2fsprogs "command -v mkfs.ext4 || test -x /sbin/mkfs.ext4"
     need iproute2 "command -v ip"
     need nftables "command -v nft || test -x /usr/sbin/nft"
+fi
+if [ "${1:-}" = moving ]; then
+    need iproute2 "command -v ip"
+    need postgresql "compgen -G '/usr/lib/postgresql/*/bin/postgres'"
+    need mariadb-server-core "test -x /usr/sbin/mariadbd"
+    need mariadb-client "command -v mariadb"
 fi
 if [ "${1:-}" = deb ] || [ "${1:-}" = package-test ]; then
     need build-essential "dpkg-query -W -f '\${Status}' build-essential | grep 'ok installed'"

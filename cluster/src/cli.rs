@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 
 use crate::exit::{EXIT_CODES_HELP, ExitKind, Failure};
-use crate::{admin, bench, certs, commands, config, demo, import, init, load, output};
+use crate::{admin, bench, certs, commands, config, demo, export, import, init, load, output, shadow};
 
 /// The arguments of the `leasehold` program.
 #[derive(Debug, Parser)]
@@ -23,8 +23,12 @@ pub struct Cli {
 enum Command {
     /// Write the certificates and files of a new site.
     Init(init::InitCommand),
-    /// Make a network file of another server's configuration.
+    /// Take over another server's configuration, hosts and leases.
     Import(import::ImportCommand),
+    /// Listen beside another server, answer nothing, and tell where Leasehold would answer otherwise.
+    Shadow(shadow::ShadowCommand),
+    /// Write the leases for another server, so that it can take over again.
+    Export(export::ExportCommand),
     /// Run a node of the lease store.
     Store(commands::store::StoreCommand),
     /// Write the state of a store node that does not run into a file, to found the cluster anew from.
@@ -80,6 +84,8 @@ pub fn run(cli: Cli) -> Result<(), Failure> {
     match cli.command {
         Command::Init(command) => init::run(command),
         Command::Import(command) => import::run(&command),
+        Command::Shadow(command) => shadow::run(&command),
+        Command::Export(command) => export::run(&command),
         Command::Completions { shell } => commands::manuals::completions(shell),
         Command::Man { folder } => commands::manuals::man(&folder),
         Command::Store(command) => commands::store::run(&command),

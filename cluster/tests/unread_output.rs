@@ -72,7 +72,9 @@ fn commands_end_by_sigpipe_and_nodes_go_on() {
     let file = |name: &str| cluster.layout().folder().join(name).display().to_string();
     let (profile, network, socket) = (file("admin.toml"), file("network.toml"), file("fe-a.sock"));
     let (pki, cert, export) = (file("pki"), file("pki/store-s.pem"), file("export"));
-    let (site, pages) = (file("site"), file("pages"));
+    let (site, pages, capture, back) = (file("site"), file("pages"), file("capture"), file("back"));
+    let kea = concat!(env!("CARGO_MANIFEST_DIR"), "/src/import/kea-dhcp6.conf");
+    pcap_file::pcap::PcapWriter::new(std::fs::File::create(&capture).unwrap()).unwrap();
     let (store_file, frontend_file) =
         (cluster.layout().config_file("store-1"), cluster.layout().config_file("fe-a"));
     let server = cluster.layout().frontends()[0].1.to_string();
@@ -93,7 +95,9 @@ fn commands_end_by_sigpipe_and_nodes_go_on() {
         vec!["config", "check", &network],
         vec!["config", "schema"],
         vec!["completions", "bash"],
-        vec!["import", "kea", concat!(env!("CARGO_MANIFEST_DIR"), "/src/import/kea-dhcp6.conf")],
+        vec!["import", "kea", kea],
+        vec!["shadow", &network, "--read", &capture],
+        vec!["export", "kea", kea, "--out", &back, "-c", &profile],
         vec!["init", "--dir", &site, "--prefix", "2001:db8::/64"],
         vec!["frontend-status", "--socket", &socket],
         vec!["frontend-status", "--socket", &socket, "--json"],

@@ -220,6 +220,8 @@ pub struct Pool {
     pub affinity: Duration,
     /// The most free leases whose records the store keeps, if that is configured.
     pub free_leases_kept: Option<u32>,
+    /// A Renew or Rebind within this part of the valid lifetime extends nothing, in thousandths.
+    pub cache_permille: u32,
     /// The part that is excluded from each delegated prefix (PD-08).
     pub exclude: Option<Exclude>,
 }

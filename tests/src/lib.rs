@@ -32,6 +32,8 @@ pub mod failures;
 pub mod interop;
 pub mod model;
 #[cfg(feature = "processes")]
+pub mod moving;
+#[cfg(feature = "processes")]
 pub mod netns;
 pub mod pair;
 #[cfg(feature = "processes")]

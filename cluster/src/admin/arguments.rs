@@ -1,39 +1,18 @@
 //! The command line of `leasehold admin`. Subcommands with many arguments have these in their own modules.
 
 use std::net::Ipv6Addr;
-use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 use leasehold_proto::v1;
 use leasehold_proto::words::{Duid, Prefix};
 
-use super::{backup, client, history, hosts, network, reconfigure, trace};
-use crate::config::peer_address;
+use super::{StoreArguments, backup, client, history, hosts, network, reconfigure, trace};
 
 /// Arguments of `leasehold admin`.
 #[derive(Args, Debug)]
 pub struct AdminCommand {
-    /// Profile with [admin] and [tls], instead of --store and certificates [default: /etc/leasehold/admin.toml].
-    #[arg(short = 'c', long, global = true, value_name = "FILE")]
-    pub(super) config: Option<PathBuf>,
-    /// A store node, as store-1:7547; may be repeated.
-    #[arg(long, global = true, value_name = "ADDR:PORT", conflicts_with = "config", value_parser = peer_address)]
-    pub(super) store: Vec<String>,
-    /// File with the cluster's authority.
-    #[arg(long, global = true, value_name = "FILE", conflicts_with = "config")]
-    pub(super) ca: Option<PathBuf>,
-    /// File with the administrator's certificate.
-    #[arg(long, global = true, value_name = "FILE", conflicts_with = "config")]
-    pub(super) cert: Option<PathBuf>,
-    /// File with its private key.
-    #[arg(long, global = true, value_name = "FILE", conflicts_with = "config")]
-    pub(super) key: Option<PathBuf>,
-    /// File with the authority's revocation list.
-    #[arg(long, global = true, value_name = "FILE", conflicts_with = "config")]
-    pub(super) crl: Option<PathBuf>,
-    /// Plain text; loopback addresses only.
-    #[arg(long, global = true, conflicts_with_all = ["config", "ca", "cert", "key", "crl"])]
-    pub(super) insecure_loopback: bool,
+    #[command(flatten)]
+    pub(super) store: StoreArguments,
     /// How to print.
     #[arg(long, global = true, value_enum, default_value_t = Output::Table)]
     pub(super) output: Output,
@@ -45,7 +24,7 @@ pub struct AdminCommand {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum Output {
+pub(crate) enum Output {
     /// For people.
     Table,
     /// For programs; field names are stable.

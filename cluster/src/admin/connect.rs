@@ -82,7 +82,7 @@ impl StoreAccess {
     }
 
     /// A copy for many calls in a row: it stays connected to the node that answered last, and asks that node first.
-    pub(super) fn staying(&self) -> Self {
+    pub(crate) fn staying(&self) -> Self {
         Self { last: Some(Arc::default()), ..self.clone() }
     }
 

@@ -15,6 +15,7 @@ mod network;
 mod overrides;
 mod reconfigure;
 mod registrations;
+mod store_arguments;
 pub(crate) mod table;
 mod trace;
 mod view;
@@ -23,19 +24,19 @@ mod view;
 mod tests;
 
 use std::net::Ipv6Addr;
-use std::path::Path;
 
-use leasehold_proto::tls::{SecurityConfig, TlsFiles};
 use leasehold_proto::v1;
 use serde::Serialize;
 
-use crate::config::{AdminProfile, PACKAGE_FOLDER, is_loopback};
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 pub use arguments::AdminCommand;
-use arguments::{Action, FrontendAction, LeaseAction, Output};
+pub(crate) use arguments::Output;
+use arguments::{Action, FrontendAction, LeaseAction};
 pub(crate) use client::parse_duid;
 use connect::{AdminError, StoreAccess};
+pub(crate) use hosts::read_hosts;
+pub(crate) use store_arguments::StoreArguments;
 
 /// Runs `leasehold admin`.
 ///
@@ -47,7 +48,7 @@ pub fn run(command: AdminCommand) -> Result<(), Failure> {
     {
         return output::print(print(&command, &backup.check()?, backup::words)?);
     }
-    let access = access(&command)?;
+    let access = command.store.access()?;
     let runtime = crate::cli::runtime()?;
     let text = runtime.block_on(act(&command, &access))?;
     if !text.is_empty() {
@@ -60,50 +61,6 @@ pub fn run(command: AdminCommand) -> Result<(), Failure> {
         output::tell(format_args!("warning: {address} was not reached, another store node was: {why}"));
     }
     Ok(())
-}
-
-fn access(command: &AdminCommand) -> Result<StoreAccess, Failure> {
-    let usage = |message: String| Failure::new(ExitKind::Usage, message);
-    let has_options = command.insecure_loopback || !command.store.is_empty() || command.cert.is_some();
-    let usual =
-        Some(Path::new(PACKAGE_FOLDER).join("admin.toml")).filter(|file| !has_options && file.exists());
-    let (store, security) = match command.config.as_ref().or(usual.as_ref()) {
-        Some(file) => {
-            let profile =
-                AdminProfile::load(file).map_err(|errors| Failure::new(ExitKind::Configuration, errors))?;
-            (profile.store, profile.security)
-        }
-        None => {
-            if command.store.is_empty() {
-                return Err(usage(
-                    "no store node is known: give --store ADDR:PORT, or a profile with -c FILE".into(),
-                ));
-            }
-            (command.store.clone(), security(command).map_err(usage)?)
-        }
-    };
-    let security = security.open().map_err(|error| Failure::new(ExitKind::Configuration, error))?;
-    Ok(StoreAccess::new(store, security))
-}
-
-fn security(command: &AdminCommand) -> Result<SecurityConfig, String> {
-    if command.insecure_loopback {
-        return match command.store.iter().find(|address| !is_loopback(address)) {
-            Some(address) => {
-                Err(format!("`{address}` is not a loopback address, and --insecure-loopback allows no other"))
-            }
-            None => Ok(SecurityConfig::InsecureLoopback),
-        };
-    }
-    match (&command.ca, &command.cert, &command.key) {
-        (Some(ca), Some(cert), Some(key)) => Ok(SecurityConfig::Tls(TlsFiles {
-            ca: ca.clone(),
-            cert: cert.clone(),
-            key: key.clone(),
-            crl: command.crl.clone(),
-        })),
-        _ => Err("give --ca, --cert and --key (made by `leasehold certs issue --role admin`), or a profile with -c FILE".into()),
-    }
 }
 
 async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Failure> {
@@ -271,7 +228,7 @@ fn print<V: Serialize>(
     }
 }
 
-fn json(view: &impl Serialize) -> Result<String, Failure> {
+pub(crate) fn json(view: &impl Serialize) -> Result<String, Failure> {
     serde_json::to_string_pretty(view)
         .map_err(|error| Failure::new(ExitKind::Other, format!("cannot write JSON: {error}")))
 }

@@ -2,6 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use leasehold_proto::time::Lifetime;
+use leasehold_proto::v1;
+use leasehold_proto::words::Prefix;
+
+use crate::config::{host_cell, lifetime_text};
 use crate::output::harmless;
 
 /// The longest name that leaves room for a number behind it.
@@ -23,6 +28,42 @@ pub(super) struct Table {
 impl Table {
     pub(super) fn new(head: &'static str) -> Self {
         Self { head, ..Self::default() }
+    }
+
+    pub(super) fn definition(option: &v1::OptionDefinition, comments: Vec<String>) -> Self {
+        let mut table = Self { comments, ..Self::new("[[option]]") };
+        table.set("name", option.name.as_str());
+        option.enterprise.into_iter().for_each(|number| table.set("enterprise", number));
+        table.set("code", option.code);
+        table.set("type", option.r#type.as_str());
+        table
+    }
+
+    /// A pool that leases nothing, since only links with a pool are served.
+    pub(super) fn idle_pool(name: &str, link: &str, on_link: Prefix) -> Self {
+        let mut table = Self::new("[[pool]]");
+        table.comments = vec!["A link needs a pool to be served. Nobody gets this address.".to_owned()];
+        table.set("name", name);
+        table.set("link", link);
+        let address = Prefix::address(on_link.last_bits().min(on_link.bits() | 1));
+        table.set("addresses", format!("{}/128", address.ip()));
+        table.set("renew_only", true);
+        table
+    }
+
+    pub(super) fn is_host(&self) -> bool {
+        self.head == "[[host]]"
+    }
+
+    /// A key of a host, as a cell of CSV.
+    pub(super) fn cell(&self, key: &str) -> String {
+        match self.keys.iter().find(|(known, ..)| *known == key) {
+            Some((_, value, _)) => host_cell(key, value),
+            None if key == "options" && !self.options.is_empty() => {
+                host_cell(key, &self.options.clone().into())
+            }
+            None => String::new(),
+        }
     }
 
     pub(super) fn set(&mut self, key: &'static str, value: impl Into<toml::Value>) {
@@ -68,6 +109,21 @@ impl Table {
         }
         if text.is_empty() { text } else { text + "\n" }
     }
+}
+
+pub(crate) fn lifetime(secs: u32) -> String {
+    lifetime_text(Lifetime::from_wire(secs))
+}
+
+/// Widens the bounds of all pools to these lifetimes, since classes may have no others here.
+pub(super) fn write_bounds(preferred: &[u32], valid: &[u32], table: &mut Table) {
+    let ends = |all: &[u32]| (all.iter().copied().min().unwrap_or(0), all.iter().copied().max().unwrap_or(0));
+    let (preferred, valid) = (ends(preferred), ends(valid));
+    let why = vec!["The bounds leave room for the lifetimes of the classes.".to_owned()];
+    table.set_with("preferred_min", lifetime(preferred.0.min(valid.0)), why);
+    table.set("preferred_max", lifetime(preferred.1.min(valid.1)));
+    table.set("valid_min", lifetime(valid.0));
+    table.set("valid_max", lifetime(valid.1));
 }
 
 /// Whatever the texts have in them stays inside comments.

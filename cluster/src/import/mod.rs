@@ -1,10 +1,15 @@
 //! `leasehold import`: makes a network file of another server's configuration, and reports what became of each parameter.
+//! [`leases`] brings its leases into the store.
 
+mod dhcpd;
 mod draft;
-mod kea;
+mod finish;
+pub(crate) mod kea;
+mod leases;
 mod report;
 #[cfg(test)]
 mod tests;
+mod values;
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -15,6 +20,7 @@ use leasehold_proto::words::{Duid, FrontendId};
 use crate::config::{ConfigErrors, NetworkConfig};
 use crate::exit::{ExitKind, Failure};
 use crate::output;
+pub(crate) use draft::lifetime;
 use report::Report;
 
 /// Arguments of `leasehold import`.
@@ -28,6 +34,10 @@ pub struct ImportCommand {
 enum Server {
     /// Convert Kea's kea-dhcp6.conf.
     Kea(Arguments),
+    /// Convert ISC dhcpd's dhcpd6.conf.
+    Dhcpd(Arguments),
+    /// Bring the leases of Kea or ISC dhcpd into the store.
+    Leases(leases::Arguments),
 }
 
 #[derive(Args, Debug)]
@@ -40,9 +50,12 @@ struct Arguments {
     /// The one or two frontends that take the old server's place.
     #[arg(long, value_name = "NAME", value_delimiter = ',', default_value = "fe-a,fe-b", value_parser = FrontendId::new)]
     frontend: Vec<FrontendId>,
-    /// The old server's DUID, by which its clients know it. Kea has it in /var/lib/kea/kea-dhcp6-serverid.
-    #[arg(long, value_name = "DUID", value_parser = crate::admin::parse_duid)]
+    /// The old server's DUID, by which its clients know it; or the file that has it: kea-dhcp6-serverid, dhcpd6.leases.
+    #[arg(long, value_name = "DUID", value_parser = leases::server_duid)]
     server_duid: Option<Duid>,
+    /// Write the hosts into this CSV file, for `admin hosts import`, and with them those of Kea's databases.
+    #[arg(long, value_name = "FILE")]
+    hosts: Option<PathBuf>,
     /// List also the parameters that are taken as they are.
     #[arg(long)]
     all: bool,
@@ -51,6 +64,8 @@ struct Arguments {
 /// A converted configuration.
 struct Imported {
     text: String,
+    /// The hosts as CSV, if they are not in the text.
+    hosts: Option<String>,
     report: Report,
 }
 
@@ -59,15 +74,31 @@ struct Imported {
 /// # Errors
 /// The file cannot be read or written, or the network file that was written needs mending.
 pub fn run(command: &ImportCommand) -> Result<(), Failure> {
-    let Server::Kea(arguments) = &command.from;
+    match &command.from {
+        Server::Kea(arguments) => convert(arguments, kea::import),
+        Server::Dhcpd(arguments) => convert(arguments, dhcpd::import),
+        Server::Leases(arguments) => leases::run(arguments),
+    }
+}
+
+fn convert(arguments: &Arguments, import: fn(&Arguments) -> Result<Imported, String>) -> Result<(), Failure> {
     if arguments.frontend.len() > 2 {
         return Err(Failure::new(
             ExitKind::Usage,
             "name one or two frontends, and add others to the file later",
         ));
     }
-    let Imported { text, report } =
-        kea::import(arguments).map_err(|why| Failure::new(ExitKind::Configuration, why))?;
+    let Imported { text, hosts, report } =
+        import(arguments).map_err(|why| Failure::new(ExitKind::Configuration, why))?;
+    if let Some(there) = [&arguments.out, &arguments.hosts].into_iter().flatten().find(|path| path.exists()) {
+        return Err(Failure::new(
+            ExitKind::Other,
+            format!("{} is there already: name another file", there.display()),
+        ));
+    }
+    if let Some((path, hosts)) = arguments.hosts.as_ref().zip(hosts) {
+        write_new(path, &hosts)?;
+    }
     match &arguments.out {
         Some(path) => write_new(path, &text)?,
         None => output::print(text.trim_end())?,
@@ -85,9 +116,6 @@ pub fn run(command: &ImportCommand) -> Result<(), Failure> {
 fn write_new(path: &Path, text: &str) -> Result<(), Failure> {
     let written = std::fs::File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
     written.map_err(|error| {
-        Failure::new(
-            ExitKind::Other,
-            format!("cannot write {}: {error}; name another file with --out", path.display()),
-        )
+        Failure::new(ExitKind::Other, format!("cannot write {}: {error}; name another file", path.display()))
     })
 }

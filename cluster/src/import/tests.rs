@@ -16,7 +16,7 @@ fn import_files(files: &[(&str, &[u8])]) -> Result<Imported, String> {
     let folder = tempfile::tempdir().unwrap();
     files.iter().for_each(|(name, octets)| fs::write(folder.path().join(name), octets).unwrap());
     let (file, frontend) = (folder.path().join(files[0].0), vec![FrontendId::new("fe-a").unwrap()]);
-    kea::import(&Arguments { file, out: None, frontend, server_duid: None, all: false })
+    kea::import(&Arguments { file, out: None, frontend, server_duid: None, hosts: None, all: false })
 }
 
 fn import(text: &str) -> Imported {
@@ -103,7 +103,7 @@ fn options_have_keas_octets_and_classes_keas_order() {
 
 #[test]
 fn what_is_left_out_is_told_with_its_line_and_every_comment_stays() {
-    let Imported { text, report } = import(CAMPUS);
+    let Imported { text, report, .. } = import(CAMPUS);
     let left_out = report.entries.iter().filter(|entry| matches!(entry.verdict, Verdict::LeftOut(_)));
     let left_out: Vec<_> = left_out
         .map(|entry| format!("{} {}", entry.place.rsplit(':').next().unwrap(), entry.parameter))

@@ -1,4 +1,4 @@
-//! Turns the `data` of Kea's options into octets, by Kea's types.
+//! Turns the values of options into octets. The types have Kea's names.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -54,7 +54,7 @@ fn number(text: &str) -> Option<i64> {
     text.parse().or_else(|_| i64::from_str_radix(hex, 16)).ok()
 }
 
-fn one(kind: &str, text: &str) -> Option<Vec<u8>> {
+pub(super) fn one(kind: &str, text: &str) -> Option<Vec<u8>> {
     Some(match kind {
         "string" => text.into(),
         "binary" => binary(text)?,
@@ -120,4 +120,26 @@ fn resolver(values: &[String]) -> Result<Vec<u8>, String> {
     let instances =
         Dictionary::default().encode("encrypted_dns", &value).map_err(|error| error.to_string())?;
     Ok(instances.into_iter().flat_map(|instance| instance.data).collect())
+}
+
+/// The type that a network file has for these fields, of which the last may repeat.
+pub(super) fn our_type(types: &[&str], is_array: bool) -> Option<String> {
+    let ours = |kind: &&str| {
+        Some(match *kind {
+            "string" => "string",
+            "empty" => "empty",
+            "binary" => "opaque",
+            "boolean" => "bool",
+            "uint8" => "u8",
+            "uint16" => "u16",
+            "uint32" => "u32",
+            "ipv4-address" => "ipv4",
+            "ipv6-address" => "address",
+            "ipv6-prefix" => "prefix",
+            "tuple" => "len16(string)",
+            "fqdn" => "name",
+            _ => return None,
+        })
+    };
+    Some(types.iter().map(ours).collect::<Option<Vec<_>>>()?.join(", ") + if is_array { "+" } else { "" })
 }

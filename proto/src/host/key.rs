@@ -38,6 +38,20 @@ pub type KeyFields<'a> = [&'a [u8]; 6];
 pub struct HostKey(Arc<[u8]>);
 
 impl HostKey {
+    /// Whether a client with this DUID is the host. `None` if that depends on what relays say.
+    #[must_use]
+    pub fn fits(&self, client: &crate::words::Duid) -> Option<bool> {
+        let [_, port @ .., link_layer, duid] = self.fields();
+        let client = client.as_bytes();
+        if !duid.is_empty() && duid != client {
+            return Some(false);
+        }
+        let has_address = link_layer
+            .get(2..)
+            .is_some_and(|address| matches!(client, [0, 1 | 3, ..]) && client.ends_with(address));
+        ((duid == client || has_address) && port.iter().all(|field| field.is_empty())).then_some(true)
+    }
+
     /// The longest value of a field, in octets.
     pub const FIELD_LEN_MAX: usize = 255;
 

@@ -48,8 +48,8 @@ pub enum Notation {
     Limit,
     /// A part of the preferred lifetime, in thousandths.
     Part,
-    /// A part of a pool, in thousandths. May be 0.
-    Share,
+    /// A part of what the text names, in thousandths. May be 0.
+    Share(&'static str),
     /// A lifetime above 0, in seconds.
     Lifetime,
     /// A span of whole seconds, at least this many.
@@ -225,7 +225,13 @@ pub const POOL: &[Key<v1::Pool>] = &[
     ),
     key("range_size", Notation::PowerOfTwo, Maybe(|p| &mut p.range_bits), Derived),
     key("allocator", Notation::Word(["hashed", "in-order"]), Choice(|p| &mut p.allocator), Filled(1)),
-    key("reserve", Notation::Share, Maybe(|p| &mut p.reserve_permille), Nothing),
+    key("reserve", Notation::Share("the pool, as 0.3"), Maybe(|p| &mut p.reserve_permille), Nothing),
+    key(
+        "cache_threshold",
+        Notation::Share("the valid lifetime, as 0.25"),
+        Maybe(|p| &mut p.cache_permille),
+        Nothing,
+    ),
     flag("renew_only", |p| &mut p.renew_only),
 ];
 

@@ -108,6 +108,8 @@ pub struct Link {
     pub register_addresses: bool,
     /// Whether other DHCPv6 servers serve this link too. Then a lease that is unknown here may be theirs (SV-343).
     pub other_servers: bool,
+    /// Which names its clients are told. `None`: only hosts are told one.
+    pub names: Option<v1::Names>,
 }
 
 impl Link {

@@ -136,6 +136,8 @@ pub enum Command {
     },
     /// An operator removes the store's hosts of these names.
     RemoveHosts(Vec<String>),
+    /// An operator brings leases that another server gave.
+    ImportLeases(v1::ImportLeases),
     /// Adds events to the journal.
     NoteEvents(Vec<v1::EventRow>),
     /// Takes the next step of the `[auto]` relationships towards balance, if there is one.
@@ -296,6 +298,7 @@ impl Command {
             )?),
             Body::PutHosts(v1::PutHosts { hosts, replace }) => Self::PutHosts { hosts, replace },
             Body::RemoveHosts(v1::RemoveHosts { names }) => Self::RemoveHosts(names),
+            Body::ImportLeases(import) => Self::ImportLeases(import),
             Body::NoteEvents(v1::NoteEvents { events }) => Self::NoteEvents(events),
             Body::Respread(v1::Respread {}) => Self::Respread,
             Body::KeepSecret(secret) => Self::KeepSecret((&secret).try_into()?),
@@ -358,6 +361,7 @@ impl Command {
                 Body::PutHosts(v1::PutHosts { hosts: hosts.clone(), replace: *replace })
             }
             Self::RemoveHosts(names) => Body::RemoveHosts(v1::RemoveHosts { names: names.clone() }),
+            Self::ImportLeases(import) => Body::ImportLeases(import.clone()),
             Self::NoteEvents(events) => Body::NoteEvents(v1::NoteEvents { events: events.clone() }),
             Self::Respread => Body::Respread(v1::Respread {}),
             Self::KeepSecret(secret) => Body::KeepSecret(secret.into()),

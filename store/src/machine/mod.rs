@@ -96,6 +96,7 @@ impl Machine {
                 Command::EndLease(prefix) => self.end_by_order(*prefix, &mut out),
                 Command::PutHosts { hosts, replace } => self.put_hosts(hosts, *replace, &mut out),
                 Command::RemoveHosts(names) => self.remove_hosts(names, &mut out),
+                Command::ImportLeases(import) => self.import_leases(import, &mut out),
                 Command::NoteEvents(events) => self.note_events(events),
                 Command::Respread => self.respread(&mut out),
                 Command::Drain { frontend, on } => self.drain(frontend, *on, &mut out),

@@ -62,6 +62,8 @@ pub enum Outcome {
     LeaseEnded(bool),
     /// What became of each host of a command.
     Hosts(Vec<leasehold_proto::v1::HostResult>),
+    /// What became of each lease of another server.
+    Imported(Vec<leasehold_proto::v1::ImportResult>),
     /// Events are in the journal.
     Noted,
     /// A frontend is drained from now on, or serves again; it was so already with `changed: false`.

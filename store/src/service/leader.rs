@@ -345,6 +345,9 @@ pub(super) fn size(command: &Command) -> (usize, usize) {
     if let Command::PutHosts { hosts, .. } = command {
         return (hosts.len(), hosts.iter().map(prost::Message::encoded_len).sum());
     }
+    if let Command::ImportLeases(import) = command {
+        return (import.leases.len(), prost::Message::encoded_len(import));
+    }
     let Command::Session(batch) = command else { return (1, UPDATE_BYTES) };
     let extra = |e: &leasehold_proto::lease::LeaseExtra| {
         e.relay.as_ref().map_or(0, |r| r.relay_chain.len()) + e.name.as_ref().map_or(0, |n| n.fqdn.len())

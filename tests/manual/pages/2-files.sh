@@ -25,6 +25,22 @@ echo 00:03:00:01:52:54:00:00:00:07 >"$WORK/desk/home/kea-dhcp6-serverid"
 run 'import kea' 'left out'
 run 'config check' 00:03:00:01:52:54:00:00:00:07
 
+page docs/moving-from-dhcpd.md desk
+cp cluster/src/import/dhcpd6.conf "$WORK/desk/home"
+echo 'server-duid 00:03:00:01:52:54:00:00:00:08;' >"$WORK/desk/home/dhcpd6.leases"
+run 'import dhcpd' 'left out'
+run 'config check' 00:03:00:01:52:54:00:00:00:08
+
+page docs/moving-leases.md desk
+rm "$WORK/desk/home/kea-dhcp6-serverid"
+cat >"$WORK/desk/home/kea-leases6.csv" <<END
+address,duid,valid_lifetime,expire,subnet_id,pref_lifetime,lease_type,iaid,prefix_len,fqdn_fwd,fqdn_rev,hostname
+2001:db8:1::1,00:03:00:01:07,900,1000,1,300,0,7,128,0,0,
+END
+run '--dry-run' '0 would be taken, 1 over'
+run 'import leases' '0 taken, 1 over'
+run 'export kea' kea-leases6.csv
+
 page docs/hosts.md desk
 block csv 1 >"$WORK/desk/home/hosts.csv"
 run 'add printer'

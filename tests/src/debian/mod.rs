@@ -27,6 +27,8 @@ pub const PACKAGES: &[(&str, &str)] = &[
     ("dhcp6relay", "wide-dhcpv6-relay"),
     ("systemd-networkd", "systemd"),
     ("kea-dhcp6", "kea-dhcp6-server"),
+    ("perfdhcp", "kea-admin"),
+    ("dhcpd", "isc-dhcp-server"),
     ("libfaketimeMT.so.1", "libfaketime"),
     ("ip", "iproute2"),
     ("nft", "nftables"),

@@ -177,6 +177,14 @@ impl Plan {
             .with_losses()
             .with_hosts()
             .with_forgetting()
+            .with_caching()
+    }
+
+    /// In one of four runs, a Renew at T1 is still within the pools' `cache_threshold`.
+    fn with_caching(mut self) -> Self {
+        let threshold = SmallRng::seed_from_u64(self.seed ^ 0x6361_6368).random_bool(0.25).then_some(550);
+        self.network.pools.iter_mut().for_each(|pool| pool.cache_permille = threshold);
+        self
     }
 
     /// In half of the runs, pools keep only a few free leases.

@@ -13,7 +13,7 @@ pub(super) mod waits;
 #[cfg(test)]
 mod tests;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args, Subcommand};
 use leasehold_proto::v1;
@@ -156,4 +156,17 @@ async fn notation(access: &StoreAccess, stale: bool) -> Result<HostNotation, Fai
     Ok(HostNotation::new(
         &access.call(async |mut store| store.show_network(request).await).await?.definitions,
     ))
+}
+
+/// All hosts of a CSV file, or the first error in it.
+pub(crate) fn read_hosts(file: &Path, definitions: &[v1::OptionDefinition]) -> Result<Vec<v1::Host>, String> {
+    let wrong = |why| format!("{}: {why}", file.display());
+    let (text, is_guessed) = sheet::read(file).map_err(wrong)?;
+    let (mut sheet, mut notation) =
+        (sheet::Sheet::new(&text, is_guessed).map_err(wrong)?, HostNotation::new(definitions));
+    let host = |(row, error): (sheet::Row, Option<String>)| match error {
+        None => Ok(row.host),
+        Some(why) => Err(format!("{}:{}: {why}", file.display(), row.line.unwrap_or(0))),
+    };
+    std::iter::from_fn(|| sheet.next_row(&mut notation)).map(host).collect()
 }

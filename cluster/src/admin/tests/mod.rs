@@ -15,7 +15,7 @@ use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 
 use super::connect::{AdminError, StoreAccess};
-use super::{Action, AdminCommand, LeaseAction, access, act, table, trace, view};
+use super::{Action, AdminCommand, LeaseAction, act, table, trace, view};
 use crate::exit::{ExitKind, Failure};
 use stand_in::{Node, info, serve};
 
@@ -32,7 +32,7 @@ async fn deserted() -> SocketAddr {
 
 async fn admin(line: &[&str]) -> Result<String, Failure> {
     let command = Line::try_parse_from([&["admin", "--insecure-loopback"], line].concat()).unwrap().admin;
-    act(&command, &access(&command)?).await
+    act(&command, &command.store.access()?).await
 }
 
 #[tokio::test]
@@ -153,7 +153,7 @@ async fn a_trace_follows_the_leader_and_goes_on_for_the_time_left_when_it_breaks
     let command = Line::try_parse_from(line).unwrap().admin;
     let Action::Trace(arguments) = &command.action else { panic!("{command:?}") };
     let mut said = Vec::new();
-    trace::run(command.output, &access(&command).unwrap(), arguments, &mut said).await.unwrap();
+    trace::run(command.output, &command.store.access().unwrap(), arguments, &mut said).await.unwrap();
     assert_eq!(
         String::from_utf8(said).unwrap().lines().collect::<Vec<_>>(),
         [

@@ -307,6 +307,13 @@ impl Admin for Node {
         Err(Status::unimplemented(""))
     }
 
+    async fn import_leases(
+        &self,
+        _: Request<v1::ImportLeasesRequest>,
+    ) -> Result<Response<v1::ImportLeasesAnswer>, Status> {
+        Err(Status::unimplemented(""))
+    }
+
     async fn put_hosts(
         &self,
         _: Request<v1::PutHostsRequest>,

@@ -26,7 +26,7 @@ const ITEMS: [(&str, &str, bool); 6] = [
 ];
 
 /// The tables of which a file has one. `options` comes in front of them.
-const SECTIONS: [&str; 5] = ["timing", "server", "limits", "lifetimes", "auto"];
+const SECTIONS: [&str; 6] = ["timing", "server", "limits", "lifetimes", "names", "auto"];
 
 /// Tables that say nothing if they are empty. So one that comes or goes is told by what is in it.
 const CONTAINERS: [&str; 5] = ["limits", "lifetimes", "raw", "vendor_options", "vendor_class"];

@@ -66,7 +66,7 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
         }
         Notation::Limit => table.number_or(key, "unlimited", 1, u64::from(u32::MAX) - 1)?.value.unwrap_or(0),
         Notation::Part => table.thousandths(key, "a part of the preferred lifetime, as 0.5", 1)?.value.into(),
-        Notation::Share => table.thousandths(key, "a part of the pool, as 0.3", 0)?.value.into(),
+        Notation::Share(of) => table.thousandths(key, &format!("a part of {of}"), 0)?.value.into(),
         Notation::Word(words) => {
             let parse = |text: &str| {
                 let word = words.iter().zip(1..).find(|(word, _)| **word == text);
@@ -167,7 +167,7 @@ pub(super) fn text(notation: Notation, stored: Option<u64>) -> Option<toml::Valu
             "unlimited".into()
         }
         Notation::Limit => number(),
-        Notation::Part | Notation::Share => (f64::from(narrow(stored?)) / 1000.0).into(),
+        Notation::Part | Notation::Share(_) => (f64::from(narrow(stored?)) / 1000.0).into(),
         Notation::Word(words) => words[usize::from(value == 2)].into(),
         Notation::Lifetime => lifetime_text(Lifetime::from_wire(narrow(stored?))).into(),
         Notation::Seconds(_) => span_text(Duration::from_secs(value)).into(),

@@ -32,10 +32,22 @@ impl NetworkReader {
         link.options = self.read_options(table.table("options"), &mut places);
         link.limits = read_table(table.table("limits"), LIMITS);
         link.lifetimes = read_lifetimes(table.table("lifetimes"), &mut places);
+        link.names = read_names(table.table("names"), &mut places);
         table.done();
         self.links.push(places);
         self.wire.links.push(link);
     }
+}
+
+/// Reads a `names` table. Even an empty one says something: clients are told their names.
+pub(super) fn read_names(table: Option<Table<'_>>, places: &mut Places) -> Option<v1::Names> {
+    let mut table = table?;
+    places.add("names.", &table);
+    let [domain, prefix] =
+        ["domain", "prefix"].map(|key| table.string(key).map(|text| text.value).unwrap_or_default());
+    let replace = table.bool("replace").is_some_and(|flag| flag.value);
+    table.done();
+    Some(v1::Names { domain, prefix, replace })
 }
 
 /// Reads what a relay must say for the link to be chosen (SV-153). An empty selector would match every relay.

@@ -139,6 +139,7 @@ impl NetworkReader {
         }
         self.wire.limits = read_table(root.table("limits"), LIMITS);
         self.wire.lifetimes = read_lifetimes(root.table("lifetimes"), &mut self.global);
+        self.wire.names = links::read_names(root.table("names"), &mut self.global);
         self.read_definitions(root.tables("option"));
         let mut global = std::mem::take(&mut self.global);
         self.wire.options = self.read_options(root.table("options"), &mut global);

@@ -24,11 +24,12 @@ timing = {}
 server = {}
 limits = {}
 lifetimes = {}
+names = {}
 option = [{ name = "a", code = 65000, type = "string" }]
 options = { raw = {} }
 class = [{ limits = {} }]
 host = [{}]
-link = [{ limits = {}, lifetimes = {}, select = [{}] }]
+link = [{ limits = {}, lifetimes = {}, names = {}, select = [{}] }]
 pool = [{}]
 relationship = [
   { server_duid = "uuid" },
@@ -42,11 +43,13 @@ auto = {}
 const DOCUMENT: &str = include_str!("../../../../docs/network-file.md");
 
 /// The headings under which the document explains the keys of a table.
-const HEADINGS: [(&str, &str); 17] = [
+const HEADINGS: [(&str, &str); 19] = [
     ("timing", "[timing]"),
     ("server", "[server]"),
     ("limits", "Limits"),
     ("lifetimes", "Lifetimes"),
+    ("names", "Names"),
+    ("link.names", "Names"),
     ("option", "[[option]]"),
     ("options", "Options"),
     ("class", "[[class]]"),

@@ -6,10 +6,9 @@ use leasehold_proto::expression::Expression;
 use leasehold_proto::v1::DhcpOption;
 
 use super::definitions::Definitions;
-use super::lifetimes::lifetime;
 use super::node::{Node, Scopes};
 use super::options::{OptionKey, key};
-use crate::import::draft::{Names, Table};
+use crate::import::draft::{Names, Table, lifetime};
 
 const GUARDS: [&str; 2] = ["client-class", "client-classes"];
 const ADDITIONAL: [&str; 2] = ["require-client-classes", "evaluate-additional-classes"];

@@ -6,6 +6,7 @@ use leasehold_proto::v1;
 
 use super::node::Node;
 use crate::import::draft::Table;
+use crate::import::values;
 
 pub(super) const TOP: &str = "dhcp6";
 
@@ -98,13 +99,7 @@ impl<'k> Definitions<'k> {
             };
             match definition.ours().filter(fits) {
                 Some(wire) => {
-                    let mut table = Table::new("[[option]]");
-                    table.comments = node.take_comments();
-                    table.set("name", wire.name.as_str());
-                    wire.enterprise.into_iter().for_each(|number| table.set("enterprise", number));
-                    table.set("code", wire.code);
-                    table.set("type", wire.r#type.as_str());
-                    tables.push(table);
+                    tables.push(Table::definition(&wire, node.take_comments()));
                     ours.push(wire);
                 }
                 None if is_known => node.change("Leasehold knows this option, and needs no definition"),
@@ -157,28 +152,11 @@ impl<'k> Definition<'k> {
         if self.encloses.is_some() || self.space != TOP && enterprise.is_none() {
             return None;
         }
-        let ours = |kind: &&'k str| {
-            Some(match *kind {
-                "string" | "empty" => *kind,
-                "binary" => "opaque",
-                "boolean" => "bool",
-                "uint8" => "u8",
-                "uint16" => "u16",
-                "uint32" => "u32",
-                "ipv4-address" => "ipv4",
-                "ipv6-address" => "address",
-                "ipv6-prefix" => "prefix",
-                "tuple" => "len16(string)",
-                "fqdn" => "name",
-                _ => return None,
-            })
-        };
-        let types = self.types.iter().map(ours).collect::<Option<Vec<_>>>()?.join(", ");
         Some(v1::OptionDefinition {
             name: self.name.to_ascii_lowercase().replace('-', "_"),
             enterprise,
             code: self.code.into(),
-            r#type: types + if self.is_array { "+" } else { "" },
+            r#type: values::our_type(&self.types, self.is_array)?,
         })
     }
 }

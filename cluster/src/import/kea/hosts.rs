@@ -4,8 +4,8 @@ use super::Conversion;
 use super::classes::is_guarded;
 use super::lifetimes::Lifetimes;
 use super::node::{Node, Scopes, inherited};
-use super::values;
 use crate::import::draft::Table;
+use crate::import::values;
 
 /// Whether Kea looks for the reservations of a subnet, and for global ones.
 pub(super) fn looks_for(scopes: &Scopes<'_>) -> (bool, bool) {
@@ -25,14 +25,14 @@ impl<'k> Conversion<'k> {
         if link.is_some() {
             self.global_hosts.push(looks_for(scopes).1);
         }
-        for node in scopes[0].list("reservations") {
+        for node in scopes[0].list("reservations").iter().filter(|node| node.verdict().is_none()) {
             if !is_used {
-                node.refuse::<()>("Kea is told not to look for reservations in this place");
+                node.leave_out("Kea is told not to look for reservations in this place");
             } else if let Some(table) = self.host(link, node, scopes, inherited_len) {
                 if link.is_none() && self.global_hosts.contains(&false) {
                     node.change("the host is known also in the subnets that have no global reservations");
                 }
-                self.hosts.push((self.tables.len(), node));
+                self.hosts.push(node);
                 self.tables.push(table);
             }
         }
@@ -62,7 +62,7 @@ impl<'k> Conversion<'k> {
         table.set(key, identity);
         table.set("addresses", node.texts(&["ip-addresses"]));
         table.set("prefixes", node.texts(&["prefixes"]));
-        hostname.into_iter().for_each(|name| table.set("hostname", name));
+        hostname.into_iter().for_each(|name| table.set("hostname", super::names::of_host(name, scopes)));
         let lacks_pool = !node.list("prefixes").is_empty() && scopes[0].list("pd-pools").is_empty();
         if inherited_len > 0 || link.is_some() && lacks_pool {
             Lifetimes::of(scopes).write_for_host(&mut table);

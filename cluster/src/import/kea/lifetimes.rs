@@ -1,10 +1,7 @@
 //! Works out the lifetimes and timers that Kea gives in a subnet.
 
-use leasehold_proto::time::Lifetime;
-
 use super::node::{Node, Scopes, inherited};
-use crate::config::lifetime_text;
-use crate::import::draft::Table;
+use crate::import::draft::{self, Table, lifetime};
 
 const VALID_SECS: u32 = 7200;
 
@@ -14,10 +11,6 @@ pub(super) struct Lifetimes {
     valid_secs: u32,
     /// T1 and T2, as parts of the preferred lifetime.
     parts: [f64; 2],
-}
-
-pub(super) fn lifetime(secs: u32) -> String {
-    lifetime_text(Lifetime::from_wire(secs))
 }
 
 impl Lifetimes {
@@ -59,6 +52,23 @@ impl Lifetimes {
         Self { preferred_secs, valid_secs, parts: [part("renew-timer", "t1-percent", 0.5, t2), t2] }
     }
 
+    /// The part of the valid lifetime within which a renewal extends nothing, if the file says so.
+    pub(super) fn cache_threshold(self, scopes: &Scopes<'_>) -> Option<f64> {
+        let part = inherited(scopes, "cache-threshold", Node::real);
+        let age = inherited(scopes, "cache-max-age", Node::number);
+        let age = age.map(|(secs, scope)| (f64::from(secs) / f64::from(self.valid_secs), scope));
+        let said =
+            [("cache-threshold", part), ("cache-max-age", age)].into_iter().filter_map(|(key, said)| {
+                let (part, scope) = said.filter(|(part, _)| *part > 0.0)?;
+                scope.change_key(
+                    key,
+                    "it is `cache_threshold` of the pools, and holds only for Renew and Rebind",
+                );
+                Some((part.min(1.0) * 1000.0).floor() / 1000.0)
+            });
+        said.reduce(f64::min)
+    }
+
     /// A host outside the pools would otherwise have those of its link's first pool of that kind, or the server's.
     pub(super) fn write_for_host(self, table: &mut Table) {
         table.set("preferred_lifetime", lifetime(self.preferred_secs));
@@ -91,11 +101,5 @@ pub(super) fn write_bounds(server: &Node, others: &[Lifetimes], table: &mut Tabl
     }
     preferred.extend(others.iter().map(|other| other.preferred_secs));
     valid.extend(others.iter().map(|other| other.valid_secs));
-    let ends = |all: &[u32]| (all.iter().copied().min().unwrap_or(0), all.iter().copied().max().unwrap_or(0));
-    let (preferred, valid) = (ends(&preferred), ends(&valid));
-    let why = vec!["The bounds leave room for the lifetimes of the classes.".to_owned()];
-    table.set_with("preferred_min", lifetime(preferred.0.min(valid.0)), why);
-    table.set("preferred_max", lifetime(preferred.1.min(valid.1)));
-    table.set("valid_min", lifetime(valid.0));
-    table.set("valid_max", lifetime(valid.1));
+    draft::write_bounds(&preferred, &valid, table);
 }

@@ -8,10 +8,11 @@ use leasehold_proto::words::Prefix;
 
 use super::Conversion;
 use super::classes::is_guarded;
+use super::names;
 use super::node::{Node, inherited};
 use super::pools::delegated_in;
-use super::values;
 use crate::import::draft::Table;
+use crate::import::values;
 
 const DELEGATED: &str = "the link has it without the prefixes that are delegated. A relay whose link-address lies in these \
     gets no answer until you write a `select` for it";
@@ -168,6 +169,7 @@ impl<'k> Conversion<'k> {
         self.definitions.write(options, common, &mut table);
         let place = self.tables.len();
         self.tables.push(table);
+        self.tables.extend(names::of_link(subnets));
         if subnets.len() > 1 && subnets.iter().any(|subnet| is_guarded(&subnet.own()[..1])) {
             first.scopes[0].change("a client that one subnet of its link does not admit is served from the others, which Kea does only if `relay` or `interface` chooses them");
         }
@@ -218,7 +220,7 @@ impl<'k> Chosen<'k> {
                 }
                 _ if earlier.is_some() => {}
                 ("interface-id", _) => by("interface_id", octets_text(value.as_bytes())),
-                (_, Err(_)) => drop(node.refuse::<()>(format!("`{value}` is no IPv6 address"))),
+                (_, Err(_)) => node.leave_out(format!("`{value}` is no IPv6 address")),
                 (_, Ok(relay)) => match self.link_of(Prefix::address(relay.to_bits())) {
                     Some(link) if link == at => {}
                     None if !relay.is_unicast_link_local() => {

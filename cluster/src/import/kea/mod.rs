@@ -4,26 +4,27 @@
 //! changed or left out. At the end `verdicts` goes through all nodes, so that none is passed over in silence.
 
 mod classes;
+pub(crate) mod database;
 mod definitions;
 mod hosts;
 mod json;
+pub(super) mod leases;
 mod lifetimes;
 mod links;
+mod names;
 mod node;
 mod options;
 mod pools;
-mod values;
+mod stored_hosts;
+pub(crate) mod subnets;
 mod verdicts;
 
-use std::path::Path;
-
 use leasehold_proto::expression::kea_names;
-use leasehold_proto::options::{catalogue, octets_text};
+use leasehold_proto::options::catalogue;
 
 use super::draft::{Names, Table, comment};
 use super::report::Report;
-use super::{Arguments, Imported};
-use crate::config::NetworkConfig;
+use super::{Arguments, Imported, finish, values};
 use classes::Classes;
 use definitions::Definitions;
 use lifetimes::Lifetimes;
@@ -45,20 +46,18 @@ struct Conversion<'k> {
     host_names: Names,
     /// Whether a pool is open to all, and its name.
     pools: Vec<(bool, String)>,
-    /// The place of each host among the tables, and its reservation.
-    hosts: Vec<(usize, &'k Node)>,
+    /// The reservation of each host among the tables.
+    hosts: Vec<&'k Node>,
     /// For each subnet, whether global reservations count in it.
     global_hosts: Vec<bool>,
 }
 
 pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
-    let root = json::read(&arguments.file)?;
-    let server = server_of(&root).ok_or_else(|| {
-        format!(
-            "{}: has no \"Dhcp6\": name the file of kea-dhcp6, not that of kea-dhcp4",
-            arguments.file.display()
-        )
-    })?;
+    let mut root = json::read(&arguments.file)?;
+    if arguments.hosts.is_some() {
+        stored_hosts::add(&mut root)?;
+    }
+    let server = server_of(&root)?;
     let (mut head, mut report) = (Vec::new(), Report::default());
     let first = comment(&[root.comments.take(), server.comments.take()].concat());
     let mut conversion = Conversion {
@@ -85,40 +84,30 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
     let rest = Some(comment(&root.take_comments())).filter(|rest| !rest.is_empty());
     let rest =
         rest.map(|rest| format!("# Kea's file also had these comments:\n#\n{rest}")).unwrap_or_default();
-    let text = |tables: &[Table]| {
-        let all: String = head.iter().chain(tables).chain([&relationship]).map(Table::text).collect();
-        format!("{first}\n{all}{rest}").trim_start().to_owned()
-    };
-    // Kea checks little of a reservation. One that is refused here must not keep the whole file from being used.
-    for error in
-        NetworkConfig::from_text(Path::new(""), &text(&tables)).err().into_iter().flat_map(|errors| errors.0)
-    {
-        let number =
-            error.field.strip_prefix("host[").and_then(|rest| rest.split_once(']')?.0.parse::<usize>().ok());
-        if let Some((at, node)) =
-            number.and_then(|number| hosts.get(number.checked_sub(1)?)).filter(|_| !error.is_warning)
-        {
-            node.refuse::<()>(format!("{}. The file has the host as a comment", error.message));
-            tables[*at].is_struck = true;
-        }
-    }
+    head.append(&mut tables);
+    head.push(relationship);
+    let (text, hosts) = finish::texts(arguments, [&first, &rest], head, |at, why| hosts[at].leave_out(why));
     verdicts::collect(server, "", "", &mut report.entries);
     if let node::Json::Map(members) = &root.value {
         for (key, node) in members.iter().filter(|(key, _)| key != "Dhcp6" && root.get("Dhcp6").is_some()) {
             verdicts::collect(node, key, key, &mut report.entries);
         }
     }
-    Ok(Imported { text: text(&tables), report })
+    Ok(Imported { text, hosts, report })
 }
 
 /// The server's configuration, in a file or in the answer to `config-get`.
-fn server_of(root: &Node) -> Option<&Node> {
-    let top = if let node::Json::List(answers) = &root.value { answers.first()? } else { root };
-    top.get("arguments").unwrap_or(top).get("Dhcp6")
+fn server_of(root: &Node) -> Result<&Node, String> {
+    let top =
+        if let node::Json::List(answers) = &root.value { answers.first().unwrap_or(root) } else { root };
+    let server = top.get("arguments").unwrap_or(top).get("Dhcp6");
+    server.ok_or_else(|| {
+        format!("{}: has no \"Dhcp6\": name the file of kea-dhcp6, not that of kea-dhcp4", root.file)
+    })
 }
 
 impl Conversion<'_> {
-    fn globals(&self, links: &[Vec<links::Subnet<'_>>]) -> [Table; 3] {
+    fn globals(&self, links: &[Vec<links::Subnet<'_>>]) -> [Table; 4] {
         let [mut server, mut lifetimes, mut options] =
             ["[server]", "[lifetimes]", "[options]"].map(Table::new);
         let key = "relay-supplied-options";
@@ -149,20 +138,13 @@ impl Conversion<'_> {
             &mut lifetimes,
         );
         self.definitions.write(self.definitions.options(&[self.server], 1), &[self.server], &mut options);
-        [server, lifetimes, options]
+        [server, lifetimes, names::of_server(self.server), options]
     }
 
     fn relationship(&mut self, arguments: &Arguments, preference: Option<u8>, report: &mut Report) -> Table {
-        let mut table = Table::new("[[relationship]]");
-        table.set("name", "kea");
-        ["primary", "secondary"]
-            .into_iter()
-            .zip(&arguments.frontend)
-            .for_each(|(key, name)| table.set(key, name.as_str()));
         // A pool for some clients must be tried before one for all.
         self.pools.sort_by_key(|(is_open, _)| *is_open);
-        table.set("pools", self.pools.iter().map(|(_, name)| name.as_str()).collect::<Vec<_>>());
-        preference.into_iter().for_each(|value| table.set("preference", value));
+        let pools = self.pools.iter().map(|(_, name)| name.clone()).collect();
         let duid = match &arguments.server_duid {
             Some(duid) => {
                 self.server.refuse_key("server-id", "--server-duid counts");
@@ -170,14 +152,11 @@ impl Conversion<'_> {
             }
             None => self.server.get("server-id").and_then(server_duid),
         };
-        match duid {
-            Some(duid) => table.set_with("server_duid", octets_text(&duid), self.server.comments_of("server-id")),
-            None => report.notes.push(
-                "clients know Kea by its DUID, and their Renews get no answer from a server with another. Give it by \
-                 --server-duid \"$(cat /var/lib/kea/kea-dhcp6-serverid)\""
-                    .to_owned(),
-            ),
+        if duid.is_none() {
+            report.notes.push(finish::no_duid("Kea", "/var/lib/kea/kea-dhcp6-serverid"));
         }
+        let mut table = finish::relationship("kea", arguments, pools, preference, duid.as_deref());
+        table.comments = self.server.comments_of("server-id");
         table
     }
 }

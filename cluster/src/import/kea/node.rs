@@ -99,9 +99,13 @@ impl Node {
         self.judge(Verdict::Changed(how.into()));
     }
 
+    pub(super) fn leave_out(&self, why: impl Into<String>) {
+        self.judge(Verdict::LeftOut(why.into()));
+    }
+
     /// Leaves it out, and returns nothing.
     pub(super) fn refuse<T>(&self, why: impl Into<String>) -> Option<T> {
-        self.judge(Verdict::LeftOut(why.into()));
+        self.leave_out(why);
         None
     }
 

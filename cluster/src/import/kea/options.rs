@@ -7,9 +7,9 @@ use leasehold_proto::v1::{DhcpOption, DhcpOptions};
 
 use super::definitions::{Definition, Definitions, TOP, enterprise, space};
 use super::node::{Node, Scopes};
-use super::values;
 use crate::config::options_table;
 use crate::import::draft::Table;
+use crate::import::values;
 
 const PREFERENCE: u16 = 7;
 const VENDOR_OPTS: u16 = 17;
@@ -72,7 +72,7 @@ impl<'k> Definitions<'k> {
     fn entries(&self, scope: &'k Node) -> Vec<Entry<'k>> {
         let nodes = scope.list("option-data");
         for node in nodes.iter().skip(ENTRIES_MAX) {
-            node.refuse::<()>("the list has too many options");
+            node.leave_out("the list has too many options");
         }
         nodes.iter().take(ENTRIES_MAX).filter_map(|node| self.entry(node)).collect()
     }
@@ -116,13 +116,13 @@ impl<'k> Definitions<'k> {
             let (node, code) = (entry.node, entry.definition.code);
             if entry.space != TOP {
                 if !entries.iter().any(|outer| outer.definition.encloses == Some(entry.space)) {
-                    node.refuse::<()>(format!("no option in this list encloses the space {}", entry.space));
+                    node.leave_out(format!("no option in this list encloses the space {}", entry.space));
                 }
                 continue;
             }
             if code == PREFERENCE {
                 if node.verdict().is_none() {
-                    node.refuse::<()>(
+                    node.leave_out(
                         "only the server and classes have a `preference`: make a class with link()",
                     );
                 }
@@ -139,9 +139,9 @@ impl<'k> Definitions<'k> {
                 let option = DhcpOption { code: code.into(), data, forced: entry.is_forced };
                 let is_second = options.iter().any(|other| key(other) == key(&option));
                 if is_second && (key(&option).1.is_some() || !self.dictionary.is_repeatable(code)) {
-                    node.refuse::<()>("the list has this option already");
+                    node.leave_out("the list has this option already");
                 } else if !option.forced && !is_requestable(code) {
-                    node.refuse::<()>(
+                    node.leave_out(
                         "no client may ask for it: write it into `options` and `force` if all are to get it",
                     );
                 } else {

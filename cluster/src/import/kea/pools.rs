@@ -5,11 +5,11 @@ use std::net::Ipv6Addr;
 use leasehold_proto::words::Prefix;
 
 use super::Conversion;
-use super::lifetimes::{Lifetimes, lifetime};
+use super::lifetimes::Lifetimes;
 use super::links::Subnet;
 use super::node::{Node, inherited};
-use super::values;
-use crate::import::draft::Table;
+use crate::import::draft::{Table, lifetime};
+use crate::import::values;
 
 /// Kea's default, and ours.
 const QUARANTINE_SECS: u32 = 86_400;
@@ -38,12 +38,16 @@ impl<'k> Conversion<'k> {
                 if let Err(why) =
                     if is_delegated { prefixes(pool, &mut table) } else { addresses(pool, &mut table) }
                 {
-                    pool.refuse::<()>(why);
+                    pool.leave_out(why);
                     continue;
                 }
                 if lifetimes != self.lifetimes {
                     lifetimes.write(["preferred_lifetime", "valid_lifetime"], node, &mut table);
                 }
+                lifetimes
+                    .cache_threshold(&subnet.scopes)
+                    .into_iter()
+                    .for_each(|part| table.set("cache_threshold", part));
                 if allocator == Some("iterative") {
                     table.set("allocator", "in-order");
                 }
@@ -71,16 +75,9 @@ impl<'k> Conversion<'k> {
         }
     }
 
-    /// Gives a link a pool that leases nothing, since only links with a pool are served.
     pub(super) fn idle_pool(&mut self, link: &str, subnet: &Subnet<'k>) {
         let name = self.pool_names.give(&format!("{link}-idle"));
-        let address = Ipv6Addr::from_bits(subnet.prefix.last_bits().min(subnet.prefix.bits() | 1));
-        let mut table = Table::new("[[pool]]");
-        table.comments = vec!["A link needs a pool to be served. Nobody gets this address.".to_owned()];
-        table.set("name", name.as_str());
-        table.set("link", link);
-        table.set("addresses", format!("{address}/128"));
-        table.set("renew_only", true);
+        let mut table = Table::idle_pool(&name, link, subnet.prefix);
         Lifetimes::of(&subnet.scopes).write(
             ["preferred_lifetime", "valid_lifetime"],
             subnet.scopes[0],

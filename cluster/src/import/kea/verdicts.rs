@@ -9,11 +9,8 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "interfaces-config",
         "list the interfaces in each frontend's file, with `relays = true` where relays are heard",
     ),
-    ("lease-database data-directory", "the store keeps the leases"),
-    (
-        "hosts-database hosts-databases",
-        "the hosts in a database are not read: load them from CSV by `admin hosts import`",
-    ),
+    ("lease-database data-directory", "the store keeps the leases: `leasehold import leases` brings them"),
+    ("hosts-database hosts-databases", "the hosts in a database are read only with --hosts FILE"),
     (
         "config-control server-tag",
         "what a database adds to the configuration is not read: import the output of Kea's config-write",
@@ -30,9 +27,9 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "it tunes Kea's inner workings",
     ),
     ("sanity-checks", "the store checks every lease"),
-    ("dhcp-ddns ddns-* hostname-char-* DhcpDdns", "Leasehold makes no DNS updates"),
+    ("dhcp-ddns ddns-* DhcpDdns", "Leasehold makes no DNS updates"),
+    ("hostname-char-*", "a client's name loses all but letters, digits and dashes"),
     ("dhcp4o6-port Dhcp4", "Leasehold serves no DHCPv4"),
-    ("cache-threshold cache-max-age", "every renewal extends its lease, and no Reply waits for a disk"),
     ("adaptive-lease-time-threshold", "lifetimes do not shrink as a pool fills"),
     (
         "min-preferred-lifetime max-preferred-lifetime min-valid-lifetime max-valid-lifetime",

@@ -6,7 +6,7 @@
 
 use super::context::{Context, length_hint, names};
 use super::plan::{AnswerLine, IaAnswer, IaOutcome, Status};
-use crate::codec::{Discard, Ia, IaKind};
+use crate::codec::{Discard, Ia, IaKind, MessageKind};
 use crate::engine::leases::{Given, IaRef, KnownLease, Leases, LimitCorrection, NoLease, Wanted};
 use leasehold_proto::lease::{LeaseExtra, LeaseState};
 use leasehold_proto::time::Lifetime;
@@ -164,7 +164,12 @@ pub(super) fn extend_held(
     answer: &mut IaAnswer,
 ) -> bool {
     let extra = cx.extra_of_held(leases, prefix);
-    let line = match leases.extend(cx.now, ia, prefix, cx.lifetimes, extra) {
+    // A Request may follow a Release that only the partner has heard. The store must learn of its answer (R2).
+    let holds_it = cx.topology.has_caches
+        && matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind)
+        && cx.message.ias.iter().flat_map(names).any(|named| named == prefix);
+    let cached = holds_it.then(|| leases.cached(cx.now, ia, prefix, cx.lifetimes, extra.as_ref())).flatten();
+    let line = match cached.or_else(|| leases.extend(cx.now, ia, prefix, cx.lifetimes, extra)) {
         Some(given) => Some(extended(given)),
         None => rest_of(cx, leases, ia, prefix),
     };

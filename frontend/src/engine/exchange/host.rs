@@ -1,24 +1,15 @@
-//! Finds which host a client is, and builds its Client FQDN option.
+//! Finds which host a client is.
 //!
 //! If several relays say something of the client, the relay nearest to it counts. Source: RFC 9915 §11, RFC 6939, RFC
-//! 4291 appendix A, RFC 4704.
+//! 4291 appendix A.
 
 use super::classes::Sender;
-use super::context::Context;
-use crate::codec::wire::opt;
-use crate::codec::{Discard, MessageKind, RelayChain, RelayLevel};
+use crate::codec::{Discard, RelayChain, RelayLevel};
 use crate::engine::leases::Leases;
 use leasehold_proto::host::Host;
 use leasehold_proto::network::Link;
-use leasehold_proto::options::encode_name;
 use smallvec::SmallVec;
 use std::sync::Arc;
-
-/// The flags of the Client FQDN option. S: the server is to update the AAAA record. O: the server has overridden the
-/// client's S. N: the server updates nothing.
-const FLAG_S: u8 = 1;
-const FLAG_O: u8 = 2;
-const FLAG_N: u8 = 4;
 
 /// The host that sent a message. Errors: the hosts are not loaded yet.
 #[inline]
@@ -76,20 +67,4 @@ fn link_layer_in_address(address: [u8; 16]) -> LinkLayer {
         }
         _ => LinkLayer::new(),
     }
-}
-
-/// The data of the Client FQDN option for a host that has a name. Only a client that sent the option and asked for it
-/// gets it (DN-02).
-pub(super) fn fqdn_option(cx: &Context<'_, '_>) -> Option<Vec<u8>> {
-    let name = Some(&cx.host?.settings().hostname).filter(|name| !name.is_empty())?;
-    let sent = cx.message.options.first(opt::CLIENT_FQDN).filter(|_| {
-        cx.message.kind != MessageKind::InformationRequest && cx.message.oro.contains(opt::CLIENT_FQDN)
-    })?;
-    let mut data = vec![if sent.first()? & FLAG_S == 0 { FLAG_N } else { FLAG_N | FLAG_O }];
-    data.extend(encode_name(name).ok()?);
-    if !name.contains('.') {
-        // A name without a domain lacks the last, empty label.
-        data.pop();
-    }
-    Some(data)
 }

@@ -35,6 +35,7 @@ mod legacy;
 mod link;
 mod link_pools;
 mod listed;
+mod names;
 mod newcomers;
 mod offers;
 mod one_answer;

@@ -53,6 +53,8 @@ pub(in crate::engine) struct Topology {
     pool_audiences: BTreeMap<PoolId, Audience>,
     bucket_keys: Vec<BucketKey>,
     pub(super) options: PlaceOptions,
+    /// Whether a pool has a `cache_threshold`.
+    pub(super) has_caches: bool,
     no_pools: LinkPools,
 }
 
@@ -98,6 +100,7 @@ impl Topology {
         let audiences = network.links.iter().map(|link| Audience::new(&network, &link.classes)).collect();
         Self {
             classes: ClassIndex::new(&network),
+            has_caches: network.pools.iter().any(|pool| pool.cache_permille > 0),
             audiences,
             pool_audiences,
             pools: PoolIndex::new(&network, |_| true),

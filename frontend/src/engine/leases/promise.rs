@@ -115,6 +115,30 @@ impl Leases {
         Some(given(prefix, &promise))
     }
 
+    /// What is left of a lease that was extended a short while ago, by its pool's `cache_threshold`. It promises nothing
+    /// new, and so nothing is recorded. `None`: the lease is to be extended.
+    #[must_use]
+    pub fn cached(
+        &self,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        prefix: Prefix,
+        lifetimes: LifetimeWish,
+        extra: Option<&Arc<LeaseExtra>>,
+    ) -> Option<Given> {
+        let (at, pool, promise) = self.extension(now, ia, prefix, lifetimes)?;
+        let is_same = |record: &&Record| record.is_told() && (extra.is_none() || record.extra() == extra);
+        let until = self.records.get(at).filter(is_same)?.known().valid_until;
+        let valid = Lifetime::from_span_floor(until.saturating_since(self.cluster_time_at_most(now)?));
+        let whole = promise.valid.finite_secs()?;
+        let age = whole.checked_sub(valid.finite_secs()?)?;
+        let is_young =
+            u64::from(age) * 1000 < u64::from(whole) * u64::from(self.network.pool(pool)?.cache_permille);
+        let preferred =
+            promise.preferred.finite_secs()?.checked_sub(age).filter(|secs| is_young && *secs > 0)?;
+        Some(Given { prefix, preferred: Lifetime::from_wire(preferred), valid, timers: promise.timers })
+    }
+
     /// The remaining lifetimes of an Active lease that is not extended (SV-210).
     ///
     /// `None` if the lease is not that IA's, if no time remains, or if cluster time is not known now. Also `None` if

@@ -81,6 +81,7 @@ impl TraceLog {
         filters.truncate(TRACES_MAX);
         self.filters = filters;
         self.is_news = true;
+        self.second.1 = 0;
         if self.filters.is_empty() {
             self.clear();
         }

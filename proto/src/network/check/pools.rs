@@ -137,6 +137,7 @@ fn pool(
         in_order: wire.allocator() == v1::Allocator::InOrder,
         affinity: Duration::from_secs(u64::from(wire.affinity_secs.unwrap_or(0))),
         free_leases_kept: wire.free_leases_kept,
+        cache_permille: wire.cache_permille.unwrap_or(0).min(1000),
         exclude: exclude(wire),
     }
 }

@@ -41,6 +41,14 @@ impl Machine {
         }
     }
 
+    /// Has the reservations at a pool's lease wait for it, as if their hosts had been added after the lease was given.
+    pub(in crate::machine) fn wait_for_imported(&mut self, lease: Prefix, out: &mut Applied) {
+        for mut record in self.reservations.overlapping(lease).cloned().collect::<Vec<_>>() {
+            record.stop(self.applied, self.time).taken_from_pools = Some(self.applied);
+            self.reservations.put(record, out);
+        }
+    }
+
     /// Begins to end the reservations of `old`, except those that `new` keeps. `new` has the same key.
     pub(super) fn end_reservations(&mut self, old: &Host, new: Option<&Host>, out: &mut Applied) {
         for prefix in old.fixed.iter().filter(|prefix| new.is_none_or(|new| !new.fixed.contains(prefix))) {

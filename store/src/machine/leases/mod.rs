@@ -3,7 +3,7 @@
 //! [`LeaseTable`] owns the records and what follows from them. `update` takes what sessions tell of leases,
 //! `told_times` bounds the times in it, `adoption` judges leases without a record (R7). `expiry` ends leases when their
 //! time is over, `freeing` makes ended ones free (R2), `forgetting` drops old free ones. `conflicts` records R8 and R9.
-//! `handed_over` takes leases of a lost cluster.
+//! `handed_over` takes leases of a lost cluster, and `imported` those of another server.
 
 mod adoption;
 mod conflicts;
@@ -11,6 +11,7 @@ mod expiry;
 mod forgetting;
 mod freeing;
 mod handed_over;
+mod imported;
 mod table;
 mod told_times;
 mod update;

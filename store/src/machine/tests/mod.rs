@@ -12,6 +12,7 @@ mod formats;
 mod handover;
 mod heirs;
 mod hosts;
+mod imported;
 
 mod lab;
 mod leases;

@@ -270,6 +270,14 @@ impl Admin for AdminService {
         hosts::piece(&lock(&self.replica).machine, request.get_ref()).map(Response::new)
     }
 
+    async fn import_leases(
+        &self,
+        request: Request<v1::ImportLeasesRequest>,
+    ) -> Result<Response<v1::ImportLeasesAnswer>, Status> {
+        let by = operator(&require_role(&request, &[Role::Admin])?);
+        self.import_some_leases(request.into_inner(), &by).await.map(Response::new)
+    }
+
     async fn put_hosts(
         &self,
         request: Request<v1::PutHostsRequest>,

@@ -11,6 +11,7 @@ mod backup;
 mod calls;
 mod history;
 mod hosts;
+mod import;
 mod leases;
 mod network;
 mod pools;

@@ -4,11 +4,11 @@ use super::super::replica::{Replica, SharedReplica, lock};
 use super::hosts::{bounded, prefix};
 use super::leases::PIECE_LOOKED_AT;
 use crate::machine::{HOSTS_AT_ONCE, Machine, Obstacle};
-use leasehold_proto::host::{Access, HostKey, Reservation};
+use leasehold_proto::host::{Access, Reservation};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::v1;
-use leasehold_proto::words::{Duid, Prefix};
+use leasehold_proto::words::Prefix;
 use std::cmp::Reverse;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -55,7 +55,7 @@ fn wait(replica: &Replica, reservation: &Reservation) -> v1::WaitInfo {
     };
     let holder = match (&reservation.access, &reservation.host) {
         (Access::Only(duid), Some(key)) => {
-            Some((duid, fits(key, duid))).filter(|(_, fits)| *fits != Some(false))
+            Some((duid, key.fits(duid))).filter(|(_, fits)| *fits != Some(false))
         }
         _ => None,
     };
@@ -66,19 +66,6 @@ fn wait(replica: &Replica, reservation: &Reservation) -> v1::WaitInfo {
         holder_is_host: holder.is_some_and(|(_, fits)| fits == Some(true)),
         obstacles: obstacles.into_iter().take(OBSTACLES_MAX).map(info).collect(),
     }
-}
-
-/// Whether a client fits a host's key. `None` if that depends on what relays say.
-fn fits(key: &HostKey, client: &Duid) -> Option<bool> {
-    let [_, port @ .., link_layer, duid] = key.fields();
-    let client = client.as_bytes();
-    if !duid.is_empty() && duid != client {
-        return Some(false);
-    }
-    let has_address = link_layer
-        .get(2..)
-        .is_some_and(|address| matches!(client, [0, 1 | 3, ..]) && client.ends_with(address));
-    ((duid == client || has_address) && port.iter().all(|field| field.is_empty())).then_some(true)
 }
 
 /// Empty if the reservation ends.

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::*;
 
 /// The tables of a file, each by its path in the schema and as a text that has the reader report an unknown key in it.
-const TABLES: [(&str, &str); 20] = [
+const TABLES: [(&str, &str); 22] = [
     ("", ""),
     ("timing", "[timing]"),
     ("server", "[server]"),
@@ -20,6 +20,8 @@ const TABLES: [(&str, &str); 20] = [
     ("link.limits", "[[link]]\n[link.limits]"),
     ("link.lifetimes", "[[link]]\n[link.lifetimes]"),
     ("link.select", "[[link]]\n[[link.select]]"),
+    ("link.names", "[[link]]\n[link.names]"),
+    ("names", "[names]"),
     ("pool", "[[pool]]"),
     ("relationship", "[[relationship]]"),
     (

@@ -104,6 +104,8 @@ pub(super) struct LinkText {
     limits: KeyValues,
     #[serde(skip_serializing_if = "KeyValues::is_empty")]
     lifetimes: KeyValues,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    names: Option<v1::Names>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     select: Vec<KeyValues>,
 }
@@ -127,6 +129,7 @@ impl LinkText {
             options: OptionsText::of(dictionary, wire.options.as_ref()),
             limits: KeyValues::sorted(LIMITS, &mut wire.limits.unwrap_or_default()),
             lifetimes: KeyValues::sorted(LIFETIMES, &mut wire.lifetimes.unwrap_or_default()),
+            names: wire.names,
             select: selectors.into_iter().map(select).collect(),
         }
     }

@@ -60,6 +60,8 @@ struct NetworkText {
     limits: KeyValues,
     #[serde(skip_serializing_if = "KeyValues::is_empty")]
     lifetimes: KeyValues,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    names: Option<v1::Names>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     option: Vec<v1::OptionDefinition>,
     #[serde(skip_serializing_if = "OptionsText::is_empty")]
@@ -104,6 +106,7 @@ fn text(network: &Network) -> NetworkText {
         },
         limits: KeyValues::sorted(LIMITS, &mut wire.limits.unwrap_or_default()),
         lifetimes: KeyValues::sorted(LIFETIMES, &mut wire.lifetimes.unwrap_or_default()),
+        names: wire.names,
         option: wire.definitions,
         options: OptionsText::of(&dictionary, wire.options.as_ref()),
         class: wire.classes.into_iter().map(|class| ClassText::of(&dictionary, class)).collect(),

@@ -27,6 +27,7 @@ mod lifetimes;
 mod links;
 mod look_up;
 mod message;
+mod names;
 mod not_yet;
 mod off_link;
 mod one_answer;

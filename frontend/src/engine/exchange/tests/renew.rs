@@ -232,3 +232,24 @@ fn sv_336_what_is_withdrawn_and_its_replacement_share_an_ia() {
     assert_eq!(reply.na().lifetimes_of("2001:db8:1::1810"), Some((0, 0)));
     assert_eq!((reply.na().t1, reply.na().t2), (1500, 2400), "from the extended one only");
 }
+
+#[test]
+fn an_early_renew_gets_what_is_left_and_the_store_hears_nothing() {
+    let mut wire = network();
+    (wire.pools[0].cache_permille, wire.pools[0].mclt_secs) = (Some(10), 4000);
+    let mut lab = Lab::with("fe-a", wire);
+    let held = lab.send(Msg::request().na(1, &[])).unwrap().na().one().to_string();
+    let ask = |lab: &mut Lab, after_secs: u64, message: Msg| {
+        lab.commit();
+        lab.wait(after_secs * 1000);
+        lab.send(message.na(1, &[&held])).unwrap().na().lifetimes_of(&held).unwrap()
+    };
+    let (preferred, valid) = ask(&mut lab, 20, Msg::renew());
+    assert!((3978..=3980).contains(&valid) && preferred + 1000 == valid, "{preferred} {valid}");
+    assert_eq!(ask(&mut lab, 25, Msg::renew()), (3000, 4000), "45 s are more than a hundredth");
+    assert_eq!(
+        ask(&mut lab, 10, Msg::request()),
+        (3000, 4000),
+        "it may have released the lease at the partner"
+    );
+}

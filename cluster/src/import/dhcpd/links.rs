@@ -1,0 +1,161 @@
+//! Makes links and pools of dhcpd's shared networks, subnets and ranges.
+
+use std::net::Ipv6Addr;
+
+use leasehold_proto::words::Prefix;
+
+use super::Conversion;
+use super::scope::Scope;
+use super::syntax::Statement;
+use crate::import::draft::Table;
+use crate::import::values;
+
+const TIMES: [&str; 2] = ["preferred_lifetime", "valid_lifetime"];
+
+/// The subnets in a block and in its groups.
+fn subnets_in(block: &Statement) -> Vec<(&Statement, Prefix)> {
+    if block.is("subnet6") {
+        let prefix = values::prefix(&block.joined(1)).or_else(|| block.refuse("it has no IPv6 prefix"));
+        return prefix.map(|prefix| (block, prefix)).into_iter().collect();
+    }
+    block
+        .inside()
+        .iter()
+        .filter(|inner| inner.is("subnet6") || inner.is("group"))
+        .flat_map(subnets_in)
+        .collect()
+}
+
+impl<'s> Conversion<'s> {
+    /// Converts the declarations in a block. `link`: the link in which it lies.
+    pub(super) fn declarations(&mut self, block: &'s Statement, scope: &Scope<'s>, link: Option<&str>) {
+        // dhcpd tries the pools of a link in their order, and the ranges outside of pools last.
+        let (ranges, others): (Vec<_>, Vec<_>) =
+            block.inside().iter().partition(|inner| inner.is("range6") || inner.is("prefix6"));
+        for inner in others {
+            match (inner.words().first().map_or("", String::as_str), link) {
+                ("host", _) => self.host(inner, scope, link),
+                ("shared-network" | "subnet6", None) => self.link(inner, scope),
+                ("subnet6", Some(_)) if inner.verdict.borrow().is_some() => {}
+                ("group", _) | ("subnet6", Some(_)) => {
+                    inner.take();
+                    let scope = scope.of(inner, &self.definitions);
+                    if inner.is("subnet6") && scope.has_options() {
+                        inner.change("its link has other subnets too, so its options go only to its hosts and to clients with a lease of its pools");
+                    }
+                    self.declarations(inner, &scope, link);
+                }
+                ("pool6", Some(link)) => {
+                    let Some(classes) =
+                        self.guard(inner).or_else(|| inner.refuse("its `allow` or `deny` is not understood"))
+                    else {
+                        continue;
+                    };
+                    inner.take();
+                    let scope = scope.of(inner, &self.definitions);
+                    for range in
+                        inner.inside().iter().filter(|range| range.is("range6") || range.is("prefix6"))
+                    {
+                        range.comments.borrow_mut().splice(..0, inner.comments.take());
+                        self.pool(range, &scope, link, &classes);
+                    }
+                }
+                _ => {}
+            }
+        }
+        if let Some(link) = link {
+            ranges.into_iter().for_each(|range| self.pool(range, scope, link, &[]));
+        }
+    }
+
+    fn link(&mut self, block: &'s Statement, around: &Scope<'s>) {
+        let subnets = subnets_in(block);
+        let Some(&(first, on_link)) = subnets.first() else {
+            if block.verdict.borrow().is_none() {
+                block.leave_out("it has no subnet6");
+            }
+            return;
+        };
+        block.take();
+        let name = self.link_names.give(&block.joined(1).replace("::", ""));
+        let mut scope = around.of(block, &self.definitions);
+        // The only subnet of a shared network is the link.
+        let is_merged = subnets.len() == 1 && block.inside().iter().any(|inner| std::ptr::eq(inner, first));
+        if is_merged {
+            first.take();
+            scope = scope.of(first, &self.definitions);
+        }
+        let mut table = Table::new("[[link]]");
+        table.comments = std::iter::once(block)
+            .chain(subnets.iter().map(|(subnet, _)| *subnet))
+            .flat_map(|block| block.comments.take())
+            .collect();
+        table.set("name", name.as_str());
+        table.set("prefixes", subnets.iter().map(|(_, prefix)| prefix.to_string()).collect::<Vec<_>>());
+        if scope.rapid_commit {
+            table.set("rapid_commit", true);
+        }
+        scope.write_options(&self.definitions, &mut table);
+        let (place, pools) = (self.tables.len(), self.pools.len());
+        self.tables.push(table);
+        self.links.push(name.clone());
+        for block in std::iter::once(block).chain(is_merged.then_some(first)) {
+            let conditions = self.conditions(block, Some(&format!("link('{name}')")), &scope);
+            self.of_conditions.extend(conditions);
+            self.declarations(block, &scope, Some(&name));
+        }
+        if self.pools.len() == pools {
+            let idle = self.pool_names.give(&format!("{name}-idle"));
+            first.change(format!("it has no range, and gets {idle}, which leases nothing"));
+            let mut table = Table::idle_pool(&idle, &name, on_link);
+            scope.write_times(TIMES, &mut table);
+            self.of_pools.push(scope.lifetimes());
+            self.tables.push(table);
+            self.pools.push(idle);
+        }
+        self.tables[place].comments.extend(block.take_comments());
+    }
+
+    fn pool(&mut self, range: &Statement, scope: &Scope<'s>, link: &str, classes: &[String]) {
+        let words = range.words();
+        if words.iter().any(|word| word == "temporary") {
+            return range.leave_out("temporary addresses (IA_TA) are obsolete, and are not leased");
+        }
+        let text = words[1..].join(" ");
+        let (ends, length) = text
+            .split_once('/')
+            .map_or((&text[..], None), |(ends, bits)| (ends, bits.trim().parse::<u8>().ok()));
+        let ends: Option<Vec<Ipv6Addr>> = ends.split_whitespace().map(|end| end.parse().ok()).collect();
+        let (key, bounds) = match (ends.as_deref(), length, range.is("range6")) {
+            (Some([first, last]), None, true) => ("addresses", format!("{first}-{last}")),
+            (Some([first, last]), Some(_), false) => ("prefixes", format!("{first}-{last}")),
+            (Some([_]), Some(_), true) => (
+                "addresses",
+                values::prefix(&text)
+                    .map(|prefix| format!("{}/{}", prefix.ip(), prefix.len_bits()))
+                    .unwrap_or(text),
+            ),
+            _ => {
+                return range
+                    .leave_out("write range6 FIRST LAST, range6 PREFIX, or prefix6 FIRST LAST /LENGTH");
+            }
+        };
+        range.take();
+        let name = self.pool_names.give(&format!("{link}-{key}"));
+        let mut table = Table::new("[[pool]]");
+        table.comments = range.take_comments();
+        table.set("name", name.as_str());
+        table.set("link", link);
+        table.set(key, bounds);
+        length.filter(|_| key == "prefixes").into_iter().for_each(|bits| table.set("delegated_length", bits));
+        if !scope.has_times_of(&self.global) {
+            scope.write_times(TIMES, &mut table);
+        }
+        self.of_pools.push(scope.lifetimes());
+        scope.write_cache(&mut table);
+        table.set("classes", classes.to_vec());
+        scope.clone().write_options(&self.definitions, &mut table);
+        self.tables.push(table);
+        self.pools.push(name);
+    }
+}

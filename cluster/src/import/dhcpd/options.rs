@@ -1,0 +1,230 @@
+//! The options that dhcpd knows or its file defines, and the octets of their values.
+
+use std::collections::BTreeMap;
+
+use leasehold_proto::options::{Dictionary, catalogue};
+use leasehold_proto::v1;
+
+use super::syntax::{Statement, Token};
+use crate::import::draft::Table;
+use crate::import::values;
+
+const TOP: &str = "dhcp6";
+/// The most options that a file may define.
+const DEFINED_MAX: usize = 1024;
+
+/// dhcpd's own options by their types, of which `+` makes an array.
+const KNOWN: &[(&str, &str)] = &[
+    (
+        "ipv6-address+",
+        "sip-servers-addresses=22 name-servers=23 nis-servers=27 nisp-servers=28 sntp-servers=31",
+    ),
+    (
+        "ipv6-address+",
+        "bcms-server-a=34 pana-agent=40 capwap-ac-v6=52 dhcp4-o-dhcp6-server=88 ipv6-address-andsf=143",
+    ),
+    ("ipv6-address+", "unicast=12 link-address=80"),
+    (
+        "fqdn+",
+        "sip-servers-names=21 domain-search=24 nis-domain-name=29 nisp-domain-name=30 bcms-server-d=33",
+    ),
+    ("fqdn+", "v6-lost=51 v6-access-domain=57 sip-ua-cs-list=58 aftr-name=64 erp-local-domain-name=65"),
+    ("string", "new-posix-timezone=41 new-tzdb-timezone=42 bootfile-url=59 v6-captive-portal=103"),
+    (
+        "binary",
+        "client-id=1 server-id=2 ia-na=3 ia-ta=4 user-class=15 vendor-class=16 vendor-opts=17 interface-id=18",
+    ),
+    (
+        "binary",
+        "ia-pd=25 geoconf-civic=36 remote-id=37 subscriber-id=38 fqdn=39 relay-id=53 bootfile-param=60",
+    ),
+    ("binary", "client-linklayer-addr=79"),
+    ("uint8", "preference=7"),
+    ("uint16+", "oro=6 elapsed-time=8 ero=43 client-arch-type=61"),
+    ("uint32", "info-refresh-time=32 solmax-rt=82 inf-max-rt=83"),
+    ("uint8,uint8,uint8", "nii=62"),
+    ("ipv6-address,uint8,fqdn+", "rdnss-selection=74"),
+    ("empty", "rapid-commit=14 reconf-accept=20"),
+];
+
+#[derive(Debug, Clone)]
+pub(super) struct Definition {
+    pub(super) code: u16,
+    /// Of an option inside Vendor Options.
+    pub(super) enterprise: Option<u32>,
+    types: Vec<&'static str>,
+    /// How many of the last types repeat.
+    repeated: usize,
+}
+
+pub(super) struct Definitions {
+    /// By their whole names, as `dhcp6.name-servers`.
+    all: BTreeMap<String, Definition>,
+    /// Those that the network file has, too.
+    pub(super) dictionary: Dictionary,
+}
+
+/// Reads a type as dhcpd writes it.
+fn types(words: &[&str]) -> Option<(Vec<&'static str>, usize)> {
+    let (mut types, mut array_from) = (Vec::new(), None);
+    let mut rest = words;
+    while !rest.is_empty() {
+        let (kind, len) = match rest {
+            ["{" | "}" | ",", ..] => (None, 1),
+            ["array", "of", ..] if array_from.replace(types.len()).is_none() => (None, 2),
+            ["unsigned", "integer", bits, ..] => {
+                (Some(*["uint8", "uint16", "uint32"].iter().find(|kind| kind[4..] == **bits)?), 3)
+            }
+            ["signed", ..] => (None, 1),
+            ["integer", bits, ..] => {
+                (Some(*["int8", "int16", "int32"].iter().find(|kind| kind[3..] == **bits)?), 2)
+            }
+            ["boolean", ..] => (Some("boolean"), 1),
+            ["ip-address", ..] => (Some("ipv4-address"), 1),
+            ["ip6-address", ..] => (Some("ipv6-address"), 1),
+            ["text", ..] => (Some("string"), 1),
+            ["string", ..] => (Some("binary"), 1),
+            ["zerolen", ..] => (Some("empty"), 1),
+            ["domain-name", ..] => (Some("fqdn"), 1),
+            ["domain-list"] | ["domain-list", "}"] => {
+                array_from = array_from.or(Some(types.len()));
+                (Some("fqdn"), 1)
+            }
+            _ => return None,
+        };
+        types.extend(kind);
+        rest = &rest[len..];
+    }
+    let repeated = array_from.map_or(0, |from| types.len() - from);
+    (!types.is_empty()).then_some((types, repeated))
+}
+
+fn all_inside<'s>(statement: &'s Statement, found: &mut Vec<&'s Statement>) {
+    found.extend(statement.is("option").then_some(statement));
+    statement.inside().iter().for_each(|inner| all_inside(inner, found));
+}
+
+impl Definitions {
+    /// Reads the definitions, and adds an `[[option]]` for each one that the network file can describe.
+    pub(super) fn read(root: &Statement, tables: &mut Vec<Table>) -> Self {
+        let mut all = BTreeMap::new();
+        for (kind, names) in KNOWN {
+            for (name, code) in names.split(' ').filter_map(|known| known.split_once('=')) {
+                let (types, repeated) =
+                    (kind.trim_end_matches('+').split(',').collect(), kind.ends_with('+').into());
+                let code = code.parse().unwrap_or_default();
+                all.insert(format!("{TOP}.{name}"), Definition { code, enterprise: None, types, repeated });
+            }
+        }
+        let (mut statements, mut vendors, mut ours) = (Vec::new(), BTreeMap::new(), Vec::new());
+        all_inside(root, &mut statements);
+        let statements: Vec<_> =
+            statements.into_iter().map(|statement| (statement, statement.words())).collect();
+        for (statement, words) in &statements {
+            match &words.iter().map(String::as_str).collect::<Vec<_>>()[1..] {
+                ["space", ..] => statement.take(),
+                [name, "code", number, "=", "encapsulate", space] if name.starts_with("vsio.") => {
+                    vendors.extend(number.parse::<u32>().ok().map(|number| (*space, number)));
+                    statement.take();
+                }
+                _ => {}
+            }
+        }
+        for (statement, words) in
+            statements.iter().filter(|(statement, _)| statement.verdict.borrow().is_none())
+        {
+            let words: Vec<&str> = words.iter().map(String::as_str).collect();
+            let [_, name, "code", code, "=", kind @ ..] = &words[..] else { continue };
+            let (space, short) = name.split_once('.').unwrap_or(("dhcp", name));
+            let enterprise = vendors.get(space).copied();
+            let Some((code, (types, repeated))) = code.parse().ok().zip(types(kind)) else {
+                statement.leave_out("its code or type is not understood: define it as an [[option]] by hand");
+                continue;
+            };
+            if space != TOP && enterprise.is_none() || all.len() > DEFINED_MAX {
+                statement.leave_out(
+                    "only options of the space dhcp6, or of a space inside vsio, are sent; at most 1024",
+                );
+                continue;
+            }
+            let name_here = if space == TOP { short } else { name }.replace(['-', '.'], "_");
+            let wire = values::our_type(&types, repeated == 1).filter(|_| repeated < 2);
+            let wire = wire.map(|r#type| v1::OptionDefinition {
+                name: name_here,
+                enterprise,
+                code: u32::from(code),
+                r#type,
+            });
+            match wire
+                .filter(|wire| Dictionary::new(&[&ours[..], std::slice::from_ref(wire)].concat()).is_ok())
+            {
+                Some(wire) => {
+                    statement.take();
+                    tables.push(Table::definition(&wire, statement.take_comments()));
+                    ours.push(wire);
+                }
+                None if space == TOP && catalogue::by_code(code).is_some() => {
+                    statement.change("Leasehold knows this option, and needs no definition");
+                }
+                None => statement.change("the option gets no name, and its values are written as octets"),
+            }
+            all.insert((*name).to_owned(), Definition { code, enterprise, types, repeated });
+        }
+        Self { all, dictionary: Dictionary::new(&ours).unwrap_or_default() }
+    }
+
+    pub(super) fn named(&self, name: &str) -> Result<Definition, String> {
+        let name = name.to_ascii_lowercase();
+        let numbered = name.strip_prefix("dhcp6.unknown-").and_then(|code| code.parse().ok());
+        let numbered =
+            numbered.map(|code| Definition { code, enterprise: None, types: vec!["binary"], repeated: 0 });
+        self.all
+            .get(&name)
+            .cloned()
+            .or(numbered)
+            .ok_or_else(|| format!("`{name}` is no option of DHCPv6 that is defined"))
+    }
+}
+
+impl Definition {
+    /// The octets of a value.
+    pub(super) fn encode(&self, tokens: &[Token]) -> Result<Vec<u8>, String> {
+        let mut tokens: Vec<&Token> = tokens.iter().filter(|token| token.word() != ",").collect();
+        match (&self.types[..], &tokens[..]) {
+            (["empty"], []) => return Ok(Vec::new()),
+            (_, [equals, only]) if equals.word() == "=" => return only.octets().ok_or_else(computed),
+            (_, [equals, ..]) if equals.word() == "=" => return Err(computed()),
+            _ if tokens.len() < self.types.len() || self.repeated == 0 && tokens.len() > self.types.len() => {
+                return Err(format!("it needs values of these types: {}", self.types.join(", ")));
+            }
+            _ => {}
+        }
+        let again = self.types[self.types.len() - self.repeated..].iter().cycle();
+        let one = |(kind, token): (&&str, &Token)| {
+            let octets = match (*kind, token.plain().to_ascii_lowercase().as_str()) {
+                ("binary", _) => token.octets(),
+                ("string", _) => {
+                    token.octets().filter(|_| token.word().is_empty()).or_else(|| Some(token.plain().into()))
+                }
+                ("boolean", "on") => Some(vec![1]),
+                ("boolean", "off") => Some(vec![0]),
+                _ => values::one(kind, &token.plain()),
+            };
+            octets.ok_or_else(|| {
+                format!("`{token}` is no value of type {kind}; no name is looked up in the DNS")
+            })
+        };
+        Ok(self
+            .types
+            .iter()
+            .chain(again)
+            .zip(tokens.drain(..))
+            .map(one)
+            .collect::<Result<Vec<_>, _>>()?
+            .concat())
+    }
+}
+
+fn computed() -> String {
+    "a value cannot be computed: write one for each class or host".to_owned()
+}

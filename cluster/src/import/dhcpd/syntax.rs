@@ -1,0 +1,279 @@
+//! Reads the statements of dhcpd's files: words up to a semicolon, or up to a block of statements in braces.
+
+use std::cell::RefCell;
+use std::fmt;
+use std::path::Path;
+use std::rc::Rc;
+
+use crate::config::Source;
+use crate::import::report::Verdict;
+
+const DEPTH_MAX: usize = 32;
+/// The most octets of all files together. Each file counts as at least [`FILE_LEN_MIN`].
+const OCTETS_MAX: usize = 64 << 20;
+const FILE_LEN_MIN: usize = 1 << 10;
+const SIGNS: &str = ";{},()=!~";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Token {
+    /// A name, a number, an address, or a sign.
+    Word(String),
+    /// What stands between double quotes.
+    Text(Vec<u8>),
+}
+
+impl Token {
+    /// Empty for a text.
+    pub(super) fn word(&self) -> &str {
+        if let Self::Word(word) = self { word } else { "" }
+    }
+
+    /// The word, or the text without its quotes.
+    pub(super) fn plain(&self) -> String {
+        match self {
+            Self::Word(word) => word.clone(),
+            Self::Text(text) => String::from_utf8_lossy(text).into_owned(),
+        }
+    }
+
+    /// Of a text, or of hexadecimal numbers between colons.
+    pub(super) fn octets(&self) -> Option<Vec<u8>> {
+        match self {
+            Self::Word(word) => word.split(':').map(|octet| u8::from_str_radix(octet, 16).ok()).collect(),
+            Self::Text(text) => Some(text.clone()),
+        }
+    }
+}
+
+impl fmt::Display for Token {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Word(word) => out.write_str(word),
+            Self::Text(text) => write!(out, "\"{}\"", text.escape_ascii()),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Statement {
+    pub(super) file: Rc<str>,
+    pub(super) line: usize,
+    pub(super) tokens: Vec<Token>,
+    pub(super) block: Option<Vec<Statement>>,
+    /// Those that are not in the network file yet.
+    pub(super) comments: RefCell<Vec<String>>,
+    pub(super) verdict: RefCell<Option<Verdict>>,
+}
+
+impl Statement {
+    /// Its words in small letters, as dhcpd compares its keywords.
+    pub(super) fn words(&self) -> Vec<String> {
+        self.tokens.iter().map(|token| token.word().to_ascii_lowercase()).collect()
+    }
+
+    pub(super) fn is(&self, keyword: &str) -> bool {
+        self.tokens.first().is_some_and(|token| token.word().eq_ignore_ascii_case(keyword))
+    }
+
+    pub(super) fn inside(&self) -> &[Self] {
+        self.block.as_deref().unwrap_or_default()
+    }
+
+    /// Its tokens from one on, without spaces.
+    pub(super) fn joined(&self, from: usize) -> String {
+        self.tokens.iter().skip(from).map(Token::plain).collect()
+    }
+
+    pub(super) fn judge(&self, verdict: Verdict) {
+        let old = self.verdict.take();
+        self.verdict.replace(old.max(Some(verdict)));
+    }
+
+    pub(super) fn take(&self) {
+        self.judge(Verdict::Taken);
+    }
+
+    pub(super) fn change(&self, how: impl Into<String>) {
+        self.judge(Verdict::Changed(how.into()));
+    }
+
+    pub(super) fn leave_out(&self, why: impl Into<String>) {
+        self.judge(Verdict::LeftOut(why.into()));
+    }
+
+    /// Leaves it out, and returns nothing.
+    pub(super) fn refuse<T>(&self, why: impl Into<String>) -> Option<T> {
+        self.leave_out(why);
+        None
+    }
+
+    /// Takes its comments, and those inside it.
+    pub(super) fn take_comments(&self) -> Vec<String> {
+        self.comments.take().into_iter().chain(self.inside().iter().flat_map(Self::take_comments)).collect()
+    }
+}
+
+pub(super) struct Reader<'t> {
+    file: Rc<str>,
+    rest: &'t str,
+    pub(super) line: usize,
+    comments: Vec<String>,
+}
+
+impl<'t> Reader<'t> {
+    pub(super) fn new(file: &Path, text: &'t str) -> Self {
+        Self { file: file.display().to_string().into(), rest: text, line: 1, comments: Vec::new() }
+    }
+
+    fn cut(&mut self, len: usize) -> &'t str {
+        let (taken, rest) = self.rest.split_at(len);
+        (self.rest, self.line) = (rest, self.line + taken.matches('\n').count());
+        taken
+    }
+
+    fn comment(&mut self) {
+        let text = self.cut(self.rest.find('\n').unwrap_or(self.rest.len())).trim_start_matches('#');
+        self.comments.push(text.strip_prefix(' ').unwrap_or(text).to_owned());
+    }
+
+    /// The next character that is no white space and no comment.
+    fn peek(&mut self) -> Option<char> {
+        loop {
+            self.cut(self.rest.len() - self.rest.trim_start().len());
+            if !self.rest.starts_with('#') {
+                return self.rest.chars().next();
+            }
+            self.comment();
+        }
+    }
+
+    fn text(&mut self) -> Result<Token, &'static str> {
+        let (octets, mut text, mut at) = (self.rest.as_bytes(), Vec::new(), 1);
+        loop {
+            let number =
+                |from: usize, len, radix| u8::from_str_radix(self.rest.get(from..from + len)?, radix).ok();
+            let (octet, len) = match octets[at..] {
+                [] | [b'\\'] => return Err("a quotation mark is not closed"),
+                [b'"', ..] => break,
+                [b'\\', b'x', ..] => (number(at + 2, 2, 16).ok_or("write \\x with two digits")?, 4),
+                [b'\\', b'0'..=b'3', ..] => {
+                    (number(at + 1, 3, 8).ok_or("write \\ with three octal digits")?, 4)
+                }
+                [b'\\', letter, ..] => (
+                    b"trnb".iter().position(|known| *known == letter).map_or(letter, |at| b"\t\r\n\x08"[at]),
+                    2,
+                ),
+                [octet, ..] => (octet, 1),
+            };
+            text.push(octet);
+            at += len;
+        }
+        self.cut(at + 1);
+        Ok(Token::Text(text))
+    }
+
+    /// The next statement. `None` at the end of the block or of the file.
+    pub(super) fn statement(&mut self, depth: usize) -> Result<Option<Statement>, &'static str> {
+        while self.peek() == Some(';') {
+            self.cut(1);
+        }
+        match (self.peek(), depth) {
+            (None, 0) | (Some('}'), 1..) => return Ok(None),
+            (_, DEPTH_MAX..) => return Err("too many blocks lie inside each other"),
+            _ => {}
+        }
+        let mut statement =
+            Statement { file: Rc::clone(&self.file), line: self.line, ..Statement::default() };
+        let comments = loop {
+            // The type of an option may be a record in braces.
+            let is_type =
+                statement.is("option") && statement.tokens.get(2).is_some_and(|token| token.word() == "code");
+            let token = match self.peek().ok_or("the file ends too early: look for a missing `;` or `}`")? {
+                ';' => break Vec::new(),
+                '{' if !is_type => {
+                    self.cut(1);
+                    let (before, mut block) = (std::mem::take(&mut self.comments), Vec::new());
+                    while let Some(inner) = self.statement(depth + 1)? {
+                        block.push(inner);
+                    }
+                    statement.block = Some(block);
+                    break before;
+                }
+                '}' if !is_type => {
+                    return Err("a `;` is missing before this `}`, or the `}` is one too many");
+                }
+                '"' => self.text()?,
+                sign if SIGNS.contains(sign) => Token::Word(self.cut(1).to_owned()),
+                _ => {
+                    let end =
+                        self.rest.find(|c: char| c.is_whitespace() || SIGNS.contains(c) || "\"#".contains(c));
+                    Token::Word(self.cut(end.unwrap_or(self.rest.len())).to_owned())
+                }
+            };
+            statement.tokens.push(token);
+        };
+        self.cut(1);
+        self.rest = self.rest.trim_start_matches([' ', '\t']);
+        if self.rest.starts_with('#') {
+            self.comment();
+        }
+        statement.comments = RefCell::new([comments, std::mem::take(&mut self.comments)].concat());
+        Ok(Some(statement))
+    }
+}
+
+/// Reads a configuration with its includes. The result has the statements inside it, and the comments at the end.
+pub(super) fn read(path: &Path) -> Result<Statement, String> {
+    read_file(path, 0, &mut 0)
+}
+
+fn read_file(path: &Path, depth: usize, octets: &mut usize) -> Result<Statement, String> {
+    let source = Source::read(path).map_err(|errors| errors.to_string())?;
+    *octets += source.text.len().max(FILE_LEN_MIN);
+    if depth > DEPTH_MAX || *octets > OCTETS_MAX {
+        return Err(format!(
+            "{}: the includes go round in a circle, or have more than {} MiB",
+            path.display(),
+            OCTETS_MAX >> 20
+        ));
+    }
+    let (mut reader, mut block) = (Reader::new(path, &source.text), Vec::new());
+    while let Some(statement) =
+        reader.statement(0).map_err(|why| format!("{}:{}: {why}", path.display(), reader.line))?
+    {
+        block.push(statement);
+    }
+    let block = Some(with_includes(block, &source, depth, octets)?);
+    Ok(Statement { block, comments: RefCell::new(reader.comments), ..Statement::default() })
+}
+
+fn with_includes(
+    block: Vec<Statement>,
+    source: &Source,
+    depth: usize,
+    octets: &mut usize,
+) -> Result<Vec<Statement>, String> {
+    let mut all = Vec::new();
+    for mut statement in block {
+        if let Some(inner) = statement.block.take() {
+            statement.block = Some(with_includes(inner, source, depth + 1, octets)?);
+        }
+        let mut included = Vec::new();
+        if statement.is("include") {
+            // A copy of the files may lie in one folder, on another machine.
+            let named = source.resolve(&statement.joined(1));
+            let beside = named.file_name().map(|name| source.resolve(&name.to_string_lossy()));
+            let path = beside.filter(|path| !named.exists() && path.exists()).unwrap_or(named);
+            let file = read_file(&path, depth + 1, octets);
+            let file = file.map_err(|why| {
+                if depth == 0 { format!("{}:{}: {why}", statement.file, statement.line) } else { why }
+            })?;
+            statement.comments.borrow_mut().append(&mut file.comments.take());
+            statement.take();
+            included = file.block.unwrap_or_default();
+        }
+        all.push(statement);
+        all.append(&mut included);
+    }
+    Ok(all)
+}

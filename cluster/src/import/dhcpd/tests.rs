@@ -1,0 +1,115 @@
+//! dhcpd's file becomes a network that means the same, and no statement is passed over.
+
+use std::path::Path;
+
+use leasehold_proto::v1;
+use leasehold_proto::words::FrontendId;
+
+use super::*;
+use crate::config::NetworkConfig;
+use crate::import::report::Verdict;
+
+const CAMPUS: &str = include_str!("../dhcpd6.conf");
+
+fn converted(text: &str, hosts: Option<&str>) -> Result<Imported, String> {
+    let folder = tempfile::tempdir().unwrap();
+    let (file, frontend) = (folder.path().join("dhcpd6.conf"), vec![FrontendId::new("fe-a").unwrap()]);
+    std::fs::write(&file, text).unwrap();
+    import(&Arguments {
+        file,
+        out: None,
+        frontend,
+        server_duid: None,
+        hosts: hosts.map(Into::into),
+        all: false,
+    })
+}
+
+fn network(imported: &Imported) -> v1::Network {
+    let read = NetworkConfig::from_text(Path::new("n.toml"), &imported.text);
+    read.unwrap_or_else(|errors| panic!("{errors}\n{}", imported.text)).to_wire()
+}
+
+#[test]
+fn blocks_become_links_pools_classes_and_hosts() {
+    let imported = converted(CAMPUS, None).unwrap();
+    let network = network(&imported);
+    let pools: Vec<_> = network
+        .pools
+        .iter()
+        .map(|p| format!("{} {} {}", p.name, p.valid_lifetime_secs, p.classes.concat()))
+        .collect();
+    assert_eq!(
+        pools,
+        [
+            "2001-db8-1-64-addresses 4000 ",
+            "2001-db8-1-64-prefixes 4000 ",
+            "cable-addresses 4000 modems",
+            "cable-addresses-2 600 staff-and-not-unknown"
+        ]
+    );
+    let tests: Vec<_> = network.classes.iter().map(|class| class.test.as_str()).collect();
+    assert_eq!(
+        tests,
+        [
+            "substring(option[16].hex, 6, 6) == 'docsis'",
+            "relay6[-1].option[18].hex == 'port-2'",
+            "relay6[-1].option[18].hex == 'port-1' or relay6[-1].option[18].hex == 'port-2'",
+            "link('2001-db8-1-64') and not (option[61].hex == 0x0007)",
+            "link('2001-db8-1-64') and (option[61].hex == 0x0007)",
+            "(member('staff')) and not (unknown)"
+        ]
+    );
+    let of_modems = &network.classes[0].options.as_ref().unwrap().options[0].data;
+    assert!(
+        of_modems.starts_with(&[0, 0, 0x11, 0x8b, 0, 32, 0, 16])
+            && of_modems.ends_with(b"\0\x21\0\x09modem.cfg")
+    );
+    let relationship = &network.relationships[0];
+    assert_eq!(
+        (relationship.preference, &relationship.server_duid[..]),
+        (9, &[0, 3, 0, 1, 0x52, 0x54, 0, 0x12, 0x34, 0x56][..])
+    );
+    assert_eq!((network.hosts.len(), &network.hosts[1].interface_id[..]), (2, &b"flat-7"[..]));
+    assert!(network.hosts.iter().all(|host| host.options.as_ref().unwrap().options[0].code == 23));
+    for comment in CAMPUS.lines().filter_map(|line| line.split_once('#')) {
+        assert!(imported.text.contains(comment.1), "{comment:?}");
+    }
+    let left_out =
+        imported.report.entries.iter().filter(|entry| matches!(entry.verdict, Verdict::LeftOut(_)));
+    let left_out: Vec<_> = left_out.map(|entry| entry.parameter.as_str()).collect();
+    assert_eq!(left_out, ["max-lease-time 7200", "range6 2001:db8:1::/64 temporary"]);
+}
+
+#[test]
+fn hosts_in_a_file_of_their_own_are_the_same_hosts() {
+    let (apart, folder) = (converted(CAMPUS, Some("hosts.csv")).unwrap(), tempfile::tempdir().unwrap());
+    assert_eq!(network(&apart).hosts, []);
+    let file = folder.path().join("hosts.csv");
+    std::fs::write(&file, apart.hosts.unwrap()).unwrap();
+    let whole = network(&converted(CAMPUS, None).unwrap());
+    assert_eq!(crate::admin::read_hosts(&file, &whole.definitions).unwrap(), whole.hosts);
+}
+
+#[test]
+fn what_is_not_understood_lets_nobody_in() {
+    let text = "class \"c\" { match if hardware = 1:2; }
+        subnet6 2001:db8::/64 {
+            pool6 { allow members of \"c\"; range6 2001:db8::/112; }
+            pool6 { allow after 1 2030/01/01 00:00:00; range6 2001:db8::1:0/112; }
+            if static { option dhcp6.bootfile-url \"a\"; } else { option dhcp6.bootfile-url \"b\"; }
+        }";
+    let network = network(&converted(text, None).unwrap());
+    assert_eq!((network.pools.len(), network.classes.len(), network.classes[0].test.as_str()), (1, 1, ""));
+}
+
+#[test]
+fn no_part_of_a_file_causes_a_panic() {
+    for at in (0..CAMPUS.len()).step_by(7) {
+        let _ = converted(&CAMPUS[..at], None);
+        let _ = converted(&format!("{}{}", &CAMPUS[..at], &CAMPUS[CAMPUS.len().min(at + 9)..]), None);
+    }
+    assert!(converted(&"group {".repeat(10_000), None).is_err_and(|why| why.contains("too many blocks")));
+    assert!(converted("include \"dhcpd6.conf\";", None).is_err_and(|why| why.contains("circle")));
+    assert!(converted(&format!("if {} {{}}", "(".repeat(10_000)), None).is_ok());
+}

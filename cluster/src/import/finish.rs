@@ -1,0 +1,97 @@
+//! The last steps of a conversion: the relationship, and the texts of the files.
+
+use std::path::Path;
+
+use leasehold_proto::options::octets_text;
+
+use super::Arguments;
+use super::draft::Table;
+use crate::config::NetworkConfig;
+
+/// The keys that converted hosts have.
+const COLUMNS: [&str; 14] = [
+    "name",
+    "link",
+    "duid",
+    "link_layer",
+    "interface_id",
+    "remote_id",
+    "subscriber_id",
+    "addresses",
+    "prefixes",
+    "hostname",
+    "preferred_lifetime",
+    "valid_lifetime",
+    "classes",
+    "options",
+];
+
+pub(super) fn relationship(
+    name: &str,
+    arguments: &Arguments,
+    pools: Vec<String>,
+    preference: Option<u8>,
+    server_duid: Option<&[u8]>,
+) -> Table {
+    let mut table = Table::new("[[relationship]]");
+    table.set("name", name);
+    for (key, name) in ["primary", "secondary"].into_iter().zip(&arguments.frontend) {
+        table.set(key, name.as_str());
+    }
+    table.set("pools", pools);
+    preference.into_iter().for_each(|value| table.set("preference", value));
+    server_duid.into_iter().for_each(|duid| table.set("server_duid", octets_text(duid)));
+    table
+}
+
+pub(super) fn no_duid(server: &str, file: &str) -> String {
+    format!(
+        "clients know {server} by its DUID, and their Renews get no answer from a server with another. Give it by \
+         --server-duid {file}"
+    )
+}
+
+/// The network file, between two comments, and the hosts as CSV if they go into a file of their own.
+///
+/// Other servers check little of a host. One that is refused here must not keep the whole file from being used. So it
+/// becomes a comment, and `refuse` is told its number among the hosts, from 0, and why.
+pub(super) fn texts(
+    arguments: &Arguments,
+    [first, last]: [&str; 2],
+    mut tables: Vec<Table>,
+    refuse: impl Fn(usize, String),
+) -> (String, Option<String>) {
+    let text = |tables: &[Table]| {
+        format!("{first}\n{}{last}", tables.iter().map(Table::text).collect::<String>())
+            .trim_start()
+            .to_owned()
+    };
+    if arguments.hosts.is_some() {
+        let (hosts, others): (Vec<Table>, Vec<Table>) = tables.into_iter().partition(Table::is_host);
+        return (text(&others), Some(csv(&hosts)));
+    }
+    let errors = NetworkConfig::from_text(Path::new(""), &text(&tables)).err().map(|errors| errors.0);
+    let mut hosts: Vec<&mut Table> = tables.iter_mut().filter(|table| table.is_host()).collect();
+    for error in errors.into_iter().flatten().filter(|error| !error.is_warning) {
+        let number =
+            error.field.strip_prefix("host[").and_then(|rest| rest.split_once(']')?.0.parse::<usize>().ok());
+        if let Some(at) = number.and_then(|number| number.checked_sub(1)).filter(|at| *at < hosts.len()) {
+            refuse(at, format!("{}. The file has the host as a comment", error.message));
+            hosts[at].is_struck = true;
+        }
+    }
+    (text(&tables), None)
+}
+
+fn csv(hosts: &[Table]) -> String {
+    let mut out = csv::Writer::from_writer(Vec::new());
+    // The mark keeps a spreadsheet from taking a cell for a formula, and is dropped when the file is read.
+    let marked =
+        |cell: String| if cell.starts_with(['=', '+', '-', '@']) { format!("'{cell}") } else { cell };
+    let rows = hosts.iter().map(|host| COLUMNS.map(|key| marked(host.cell(key))));
+    for row in std::iter::once(COLUMNS.map(str::to_owned)).chain(rows) {
+        // Writing into memory cannot fail.
+        let _ = out.write_record(row);
+    }
+    String::from_utf8_lossy(&out.into_inner().unwrap_or_default()).into_owned()
+}

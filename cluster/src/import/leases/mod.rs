@@ -1,0 +1,179 @@
+//! `leasehold import leases`: sends another server's leases to the store, and tells what became of them.
+
+mod found;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use indicatif::{ProgressBar, ProgressFinish};
+use leasehold_proto::v1::{self, ImportChange};
+use leasehold_proto::words::Duid;
+use leasehold_store::machine::HOSTS_AT_ONCE;
+use serde::Serialize;
+
+use crate::admin::connect::StoreAccess;
+use crate::admin::{Output, StoreArguments, json, parse_duid};
+use crate::exit::{ExitKind, Failure};
+use crate::output;
+use found::Place;
+pub(super) use found::{Found, Lease, State, read_text};
+
+/// Of the leases that are refused for one reason, this many are printed as text.
+const TOLD_MAX: usize = 10;
+
+#[derive(Args, Debug)]
+pub(super) struct Arguments {
+    /// kea-leases6.csv, dhcpd6.leases, or kea-dhcp6.conf, which says where Kea has its leases.
+    file: PathBuf,
+    /// Say what would become of the leases, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Take a lease also if a frontend has given its address to another client, which then loses it.
+    #[arg(long)]
+    replace: bool,
+    /// How to print.
+    #[arg(long, value_enum, default_value_t = Output::Table)]
+    output: Output,
+    #[command(flatten)]
+    store: StoreArguments,
+}
+
+#[derive(Default, Serialize)]
+struct Summary {
+    sources: Vec<String>,
+    dry_run: bool,
+    taken: u64,
+    known: u64,
+    fixed: u64,
+    ended: u64,
+    not_leased: u64,
+    refused: Vec<Refusal>,
+}
+
+#[derive(Serialize)]
+struct Refusal {
+    place: String,
+    lease: Option<String>,
+    reason: String,
+}
+
+/// Reads a DUID, or the file that has it.
+pub(super) fn server_duid(text: &str) -> Result<Duid, String> {
+    if !Path::new(text).exists() {
+        return parse_duid(text).map_err(|why| format!("there is no such file, and it is no DUID: {why}"));
+    }
+    parse_duid(&read_text(Path::new(text))?).or_else(|_| {
+        let duid = Found::read(Path::new(text)).ok().and_then(|found| Duid::new(&found.server_duid?).ok());
+        duid.ok_or_else(|| "the file has no server DUID: name kea-dhcp6-serverid or dhcpd6.leases".to_owned())
+    })
+}
+
+pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
+    let access = arguments.store.access()?.staying();
+    let found = Found::read(&arguments.file).map_err(|why| Failure::new(ExitKind::Configuration, why))?;
+    let summary = crate::cli::runtime()?.block_on(send(arguments, &access, &found))?;
+    output::print(if arguments.output == Output::Json { json(&summary)? } else { summary.text() })?;
+    if summary.refused.is_empty() {
+        Ok(())
+    } else {
+        Err(Failure::new(ExitKind::Configuration, summary.refusals()))
+    }
+}
+
+async fn send(arguments: &Arguments, access: &StoreAccess, found: &Found) -> Result<Summary, Failure> {
+    let network =
+        access.call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await).await?;
+    let is_ours = |duid: &&Vec<u8>| network.relationships.iter().any(|ours| ours.server_duid == **duid);
+    if let Some(duid) = found.server_duid.as_ref().filter(|duid| !is_ours(duid)) {
+        output::tell(format_args!(
+            "warning: these clients know their server by another DUID, and get no answer until they rebind. Write \
+             server_duid = \"{}\" into the [[relationship]]",
+            crate::admin::hex(duid)
+        ));
+    }
+    let (dry_run, replace) = (arguments.dry_run, arguments.replace);
+    let mut summary = Summary { sources: found.sources.clone(), dry_run, ..Summary::default() };
+    let place = |(source, line): Place| format!("{}:{line}", found.sources[source]);
+    let unread =
+        |(at, why): &(Place, String)| Refusal { place: place(*at), lease: None, reason: why.clone() };
+    summary.refused.extend(found.unread.iter().map(unread));
+    let bar = ProgressBar::new(found.leases.len() as u64).with_finish(ProgressFinish::AndClear);
+    let mut all = found.leases.values().inspect(|_| bar.inc(1));
+    // The last piece is not full, even if that makes it empty. So the store knows when to note the import.
+    loop {
+        let now = jiff::Timestamp::now().as_second();
+        let (mut leases, mut origins) = (Vec::new(), Vec::new());
+        while leases.len() < HOSTS_AT_ONCE
+            && let Some(origin @ (_, lease)) = all.next()
+        {
+            match lease.at(now) {
+                Ok(lease) => {
+                    leases.push(lease);
+                    origins.push(origin);
+                }
+                Err(State::NotLeased) => summary.not_leased += 1,
+                Err(_) => summary.ended += 1,
+            }
+        }
+        let request = v1::ImportLeasesRequest { leases, replace, dry_run };
+        let answer = access.call(async |mut store| store.import_leases(request.clone()).await).await;
+        if answer.is_err() && summary.taken > 0 && !dry_run {
+            output::tell(format_args!("{} leases went in. Import again for the rest.", summary.taken));
+        }
+        for ((at, lease), result) in origins.iter().zip(answer?.results) {
+            match result.change() {
+                ImportChange::Taken => summary.taken += 1,
+                ImportChange::Known => summary.known += 1,
+                ImportChange::Fixed => summary.fixed += 1,
+                ImportChange::Refused | ImportChange::Unspecified => {
+                    let lease = Some(lease.prefix.to_string());
+                    summary.refused.push(Refusal { place: place(*at), lease, reason: result.refusal });
+                }
+            }
+        }
+        if origins.len() < HOSTS_AT_ONCE {
+            return Ok(summary);
+        }
+    }
+}
+
+impl Summary {
+    fn text(&self) -> String {
+        let others = [
+            (self.known, "in the store already"),
+            (self.fixed, "kept by their hosts"),
+            (self.ended, "over"),
+            (self.not_leased, "temporary or registered, and left out"),
+            (self.refused.len() as u64, "refused"),
+        ];
+        let others: String = others
+            .iter()
+            .filter(|(count, _)| *count > 0)
+            .map(|(count, what)| format!(", {count} {what}"))
+            .collect();
+        let sources: Vec<&str> = self.sources.iter().map(|source| source.trim_end_matches(", row")).collect();
+        let taken = if self.dry_run { "would be taken" } else { "taken" };
+        format!("Read {}.\nLeases: {} {taken}{others}.", sources.join(", "), self.taken)
+    }
+
+    fn refusals(&self) -> String {
+        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut lines = Vec::new();
+        for Refusal { place, lease, reason } in &self.refused {
+            // Rows that cannot be read count as of one reason.
+            let count = counts.entry(if lease.is_some() { reason } else { "" }).or_default();
+            *count += 1;
+            if *count <= TOLD_MAX {
+                let lease = lease.as_ref().map(|lease| format!("{lease}: ")).unwrap_or_default();
+                lines.push(output::harmless(&format!("{place}: {lease}{reason}")));
+            }
+        }
+        if lines.len() < self.refused.len() {
+            lines.push(format!("and {} more: --output json lists all", self.refused.len() - lines.len()));
+        }
+        lines.join("\n")
+    }
+}

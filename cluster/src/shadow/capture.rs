@@ -1,0 +1,211 @@
+//! Hears the datagrams of DHCPv6 on interfaces, or reads them from a capture file. Sends nothing.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader, IoSliceMut};
+use std::net::Ipv6Addr;
+use std::os::fd::AsRawFd;
+use std::path::Path;
+use std::sync::mpsc::SyncSender;
+use std::time::{Duration, Instant};
+
+use etherparse::{EtherType, NetSlice, SlicedPacket, TransportSlice};
+use nix::errno::Errno;
+use nix::sys::socket::{self, ControlMessageOwned, LinkAddr, MsgFlags, SockaddrLike, sockopt};
+use pcap_file::DataLink;
+use pcap_file::pcap::PcapReader;
+use pcap_file::pcapng::{Block, PcapNgReader};
+use socket2::{Domain, SockFilter, Socket, Type};
+
+const SERVER_PORT: u16 = 547;
+/// Room for some seconds of a busy server.
+const BUFFER_LEN: usize = 32 << 20;
+
+#[derive(Debug)]
+pub(super) struct Datagram {
+    /// Since any moment that is the same for all.
+    pub(super) at: Duration,
+    /// Its place among the interfaces that are listened on.
+    pub(super) interface: usize,
+    pub(super) source: (Ipv6Addr, u16),
+    pub(super) destination: Ipv6Addr,
+    pub(super) payload: Vec<u8>,
+}
+
+#[derive(Debug)]
+pub(super) enum Heard {
+    Datagram(Datagram),
+    /// So many packets were dropped, cut off, or fragments.
+    Missed(u64),
+    /// The end, and why, if it is not the expected one.
+    End(Option<String>),
+}
+
+fn datagram(packet: &SlicedPacket<'_>, at: Duration, interface: usize) -> Option<Heard> {
+    let Some(NetSlice::Ipv6(ip)) = &packet.net else { return None };
+    let is_ours = |ports: [u16; 2]| ports.contains(&SERVER_PORT);
+    let Some(TransportSlice::Udp(udp)) = &packet.transport else {
+        let [a, b, c, d] = *ip.payload().payload.first_chunk().filter(|_| ip.is_payload_fragmented())?;
+        return is_ours([u16::from_be_bytes([a, b]), u16::from_be_bytes([c, d])]).then_some(Heard::Missed(1));
+    };
+    is_ours([udp.source_port(), udp.destination_port()]).then(|| {
+        let (source, destination) =
+            ((ip.header().source_addr(), udp.source_port()), ip.header().destination_addr());
+        Heard::Datagram(Datagram { at, interface, source, destination, payload: udp.payload().to_vec() })
+    })
+}
+
+/// Passes on the datagrams of a file of tcpdump or Wireshark, until `take` returns false.
+pub(super) fn read(path: &Path, mut take: impl FnMut(Heard) -> bool) -> Result<(), String> {
+    let wrong = |error: &dyn std::error::Error| {
+        format!("{}: cannot be read as pcap or pcapng: {error}", path.display())
+    };
+    let mut file = BufReader::new(File::open(path).map_err(|error| wrong(&error))?);
+    let mut frame = |kind, data: &[u8], whole_len: u32, at| {
+        let packet = match kind {
+            DataLink::ETHERNET => SlicedPacket::from_ethernet(data).ok(),
+            DataLink::RAW | DataLink::IPV6 => SlicedPacket::from_ip(data).ok(),
+            DataLink::LINUX_SLL | DataLink::LINUX_SLL2 => {
+                let (type_at, len) = if kind == DataLink::LINUX_SLL { (14, 16) } else { (0, 20) };
+                data.split_at_checked(len).and_then(|(header, rest)| {
+                    SlicedPacket::from_ether_type(
+                        EtherType(u16::from_be_bytes([header[type_at], header[type_at + 1]])),
+                        rest,
+                    )
+                    .ok()
+                })
+            }
+            other => {
+                return Err(format!(
+                    "{}: has frames of the kind {other:?}: capture on Ethernet, or with -i any",
+                    path.display()
+                ));
+            }
+        };
+        let cut = (packet.is_none() && data.len() < whole_len as usize).then_some(Heard::Missed(1));
+        Ok(packet.and_then(|packet| datagram(&packet, at, 0)).or(cut).is_none_or(&mut take))
+    };
+    // A capture that was not ended cleanly breaks off, and what it has before is good.
+    let mut broken = None;
+    if file.fill_buf().map_err(|error| wrong(&error))?.starts_with(b"\n\r\r\n") {
+        let mut reader = PcapNgReader::new(file).map_err(|error| wrong(&error))?;
+        while let Some(Ok((block, _))) =
+            reader.next_block().map(|next| next.map_err(|error| broken = Some(wrong(&error))))
+        {
+            let Block::EnhancedPacket(packet) = block else { continue };
+            let packet = packet.into_owned();
+            let kind =
+                reader.packet_interface(&packet).map_or(DataLink::ETHERNET, |interface| interface.linktype);
+            if !frame(kind, &packet.data, packet.original_len, packet.timestamp)? {
+                break;
+            }
+        }
+    } else {
+        let mut reader = PcapReader::new(file).map_err(|error| wrong(&error))?;
+        let kind = reader.header().datalink;
+        while let Some(Ok(packet)) =
+            reader.next_packet().map(|next| next.map_err(|error| broken = Some(wrong(&error))))
+        {
+            if !frame(kind, packet.data(), packet.orig_len(), packet.timestamp())? {
+                break;
+            }
+        }
+    }
+    take(Heard::End(broken));
+    Ok(())
+}
+
+/// Opens a socket that hears what an interface receives and sends.
+pub(super) fn open(name: &str) -> Result<Socket, String> {
+    let index = nix::net::if_::if_nametoindex(name).map_err(|_| format!("there is no interface `{name}`"))?;
+    let wrong =
+        |error: std::io::Error| format!("cannot listen on {name}: {error}. It needs root, or CAP_NET_RAW");
+    let socket = Socket::new(Domain::PACKET, Type::DGRAM, None).map_err(wrong)?;
+    socket.attach_filter(&filter()).map_err(wrong)?;
+    if socket::setsockopt(&socket, sockopt::RcvBufForce, &BUFFER_LEN).is_err() {
+        socket.set_recv_buffer_size(BUFFER_LEN).map_err(wrong)?;
+    }
+    let address = libc::sockaddr_ll {
+        sll_family: libc::AF_PACKET.try_into().unwrap_or_default(),
+        // Only a socket for all protocols hears what the machine sends.
+        sll_protocol: u16::try_from(libc::ETH_P_ALL).unwrap_or_default().to_be(),
+        sll_ifindex: index.cast_signed(),
+        sll_hatype: 0,
+        sll_pkttype: 0,
+        sll_halen: 0,
+        sll_addr: [0; 8],
+    };
+    #[expect(unsafe_code, reason = "nix makes such an address only from a pointer")]
+    // SAFETY: the pointer is to a whole `sockaddr_ll`, which lives through the call and is copied.
+    let address = unsafe { LinkAddr::from_raw(std::ptr::from_ref(&address).cast(), None) };
+    let address = address.ok_or(Errno::EINVAL);
+    let bound = socket::setsockopt(&socket, sockopt::RxqOvfl, &1)
+        .and_then(|()| socket::bind(socket.as_raw_fd(), &address?));
+    bound.map_err(|error| wrong(error.into())).map(|()| socket)
+}
+
+/// Lets through IPv6 with UDP from or to port 547, and fragments. Source: the kernel's networking/filter.rst.
+fn filter() -> [SockFilter; 12] {
+    const LOAD_HALF: u16 = 0x28;
+    const LOAD_OCTET: u16 = 0x30;
+    const IF_EQUAL: u16 = 0x15;
+    const KEEP: u16 = 0x06;
+    const PROTOCOL: u32 = 0xffff_f000;
+    let port = SERVER_PORT.into();
+    [
+        (LOAD_HALF, 0, 0, PROTOCOL),
+        (IF_EQUAL, 0, 9, 0x86dd),
+        (LOAD_OCTET, 0, 0, 6),
+        (IF_EQUAL, 6, 0, 44),
+        (IF_EQUAL, 0, 6, 17),
+        (LOAD_HALF, 0, 0, 40),
+        (IF_EQUAL, 3, 0, port),
+        (LOAD_HALF, 0, 0, 42),
+        (IF_EQUAL, 1, 0, port),
+        (KEEP, 0, 0, 0),
+        (KEEP, 0, 0, u32::MAX),
+        (KEEP, 0, 0, 0),
+    ]
+    .map(|(code, then, otherwise, value)| SockFilter::new(code, then, otherwise, value))
+}
+
+/// Passes on what a socket hears, until nobody takes it.
+pub(super) fn listen(socket: &Socket, interface: usize, began: Instant, to: &SyncSender<Heard>) {
+    let (mut buffer, mut control, mut dropped) = (vec![0; 1 << 16], nix::cmsg_space!(u32), 0);
+    loop {
+        let mut parts = [IoSliceMut::new(&mut buffer)];
+        let message = match socket::recvmsg::<LinkAddr>(
+            socket.as_raw_fd(),
+            &mut parts,
+            Some(&mut control),
+            MsgFlags::empty(),
+        ) {
+            Ok(message) => message,
+            Err(Errno::EINTR | Errno::ENETDOWN) => continue,
+            Err(error) => return drop(to.send(Heard::End(Some(format!("cannot listen any more: {error}"))))),
+        };
+        let count = message.cmsgs().into_iter().flatten().find_map(|control| match control {
+            ControlMessageOwned::RxqOvfl(count) => Some(count),
+            _ => None,
+        });
+        let missed = count
+            .map(|count| count.wrapping_sub(std::mem::replace(&mut dropped, count)))
+            .filter(|missed| *missed > 0);
+        // Loopback has each packet twice.
+        let is_copy = message.address.is_some_and(|from| {
+            from.hatype() == libc::ARPHRD_LOOPBACK && from.pkttype() == libc::PACKET_OUTGOING
+        });
+        let len = message.bytes;
+        let heard = SlicedPacket::from_ip(&buffer[..len])
+            .ok()
+            .filter(|_| !is_copy)
+            .and_then(|packet| datagram(&packet, began.elapsed(), interface));
+        if missed
+            .map(|missed| Heard::Missed(missed.into()))
+            .into_iter()
+            .chain(heard)
+            .any(|heard| to.send(heard).is_err())
+        {
+            return;
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! Counts the differences by their kinds, and keeps the first of each.
+
+use std::collections::HashMap;
+
+use serde::Serialize;
+
+use super::compare::Difference;
+use crate::output::harmless;
+
+/// The most kinds that are kept.
+const KINDS_MAX: usize = 1000;
+/// The most characters of a value in a line.
+const SHOWN_MAX: usize = 200;
+
+#[derive(Default, Serialize)]
+pub(super) struct Tally {
+    pub(super) compared: u64,
+    pub(super) alike: u64,
+    /// Messages whose answers might yet have come.
+    pub(super) unfinished: u64,
+    pub(super) lone_answers: u64,
+    pub(super) missed_packets: u64,
+    /// Differences of kinds beyond [`KINDS_MAX`].
+    others: u64,
+    differences: Vec<Kind>,
+    #[serde(skip)]
+    places: HashMap<[String; 4], usize>,
+}
+
+/// A kind of difference, with the values of the first client that had it.
+#[derive(Serialize)]
+pub(super) struct Kind {
+    count: u64,
+    message: String,
+    link: String,
+    about: String,
+    live: String,
+    leasehold: String,
+    reason: String,
+    client: String,
+}
+
+impl Kind {
+    pub(super) fn line(&self) -> String {
+        let Self { message, link, about, reason, client, .. } = self;
+        let shown = |value: &str| value.chars().take(SHOWN_MAX).collect::<String>();
+        let (live, ours, on) =
+            (shown(&self.live), shown(&self.leasehold), if link.is_empty() { "" } else { " on " });
+        harmless(&format!(
+            "{message}{on}{link}: {about}: live {live}, Leasehold {ours}: {reason} (first: {client})"
+        ))
+    }
+}
+
+impl Tally {
+    /// Counts a difference. Returns its kind if it is the first of that.
+    pub(super) fn add(
+        &mut self,
+        [message, link, client]: [&str; 3],
+        difference: Difference,
+    ) -> Option<&Kind> {
+        let Difference { about, live, ours, reason } = difference;
+        let key = [message.to_owned(), link.to_owned(), about, reason];
+        if let Some(at) = self.places.get(&key) {
+            self.differences[*at].count += 1;
+            return None;
+        } else if self.differences.len() == KINDS_MAX {
+            self.others += 1;
+            return None;
+        }
+        self.places.insert(key.clone(), self.differences.len());
+        let [message, link, about, reason] = key;
+        self.differences.push(Kind {
+            count: 1,
+            message,
+            link,
+            about,
+            live,
+            leasehold: ours,
+            reason,
+            client: client.to_owned(),
+        });
+        self.differences.last()
+    }
+
+    /// Puts the most frequent kinds first. Nothing may be added afterwards.
+    pub(super) fn close(&mut self) {
+        self.differences.sort_by_key(|kind| std::cmp::Reverse(kind.count));
+    }
+
+    pub(super) fn text(&self) -> String {
+        let mut lines: Vec<String> =
+            self.differences.iter().map(|kind| format!("{:>8}  {}", kind.count, kind.line())).collect();
+        let notes = [
+            (self.others, "differences are of further kinds"),
+            (self.unfinished, "messages still waited for the live server's answer, and are not compared"),
+            (self.lone_answers, "answers were to messages that were not heard, or were answered before"),
+            (
+                self.missed_packets,
+                "packets were dropped, cut off or fragments: the live server may have answered more than it seems",
+            ),
+        ];
+        lines.extend(
+            notes.iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!("{count:>8}  {what}")),
+        );
+        lines.push(format!(
+            "{} messages compared: {} answered alike, {} not.",
+            self.compared,
+            self.alike,
+            self.compared - self.alike
+        ));
+        lines.join("\n")
+    }
+}

@@ -1,0 +1,105 @@
+//! Leases that another server gave.
+
+use super::lab::{Lab, VALID_SECS, address};
+use crate::machine::{Command, Outcome};
+use leasehold_proto::host::Access;
+use leasehold_proto::lease::LeaseState;
+use leasehold_proto::session::{StoreEvent, UpdateRefusal};
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::v1::ImportChange::{Fixed, Known, Refused, Taken};
+use leasehold_proto::v1::{self, ChangeKind, ImportChange};
+
+fn lease(at: u16, client: u8, left_secs: u32) -> v1::ImportedLease {
+    v1::ImportedLease {
+        prefix: Some(address(at).into()),
+        kind: v1::IaKind::Na.into(),
+        duid: vec![0, 3, 0, 1, client],
+        iaid: 1,
+        preferred_lifetime_secs: 100,
+        valid_lifetime_secs: 200,
+        left_secs,
+        declined: false,
+    }
+}
+
+/// Imports a lease, and checks that a dry run has said the same.
+fn import(lab: &mut Lab, lease: v1::ImportedLease, replace: bool) -> ImportChange {
+    let import = v1::ImportLeases { leases: vec![lease], replace };
+    let tried = lab.machine.try_import(&import);
+    assert_eq!(lab.apply(vec![Command::ImportLeases(import)]).outcomes, [Outcome::Imported(tried.clone())]);
+    tried[0].change()
+}
+
+#[test]
+fn an_imported_lease_is_its_clients_until_it_ends() {
+    let mut lab = Lab::new();
+    assert_eq!(import(&mut lab, lease(0x10, 1, 100), false), Taken);
+    assert_eq!(import(&mut lab, lease(0x10, 1, 100), false), Known);
+    assert_eq!(import(&mut lab, lease(0x1f, 3, 100), false), Taken);
+    let (a, b) = (lab.open("a"), lab.open("b"));
+    let granted = lab.ask(a, lab.pool(), 1);
+    assert!(granted.iter().any(|(_, event)| matches!(event, StoreEvent::Range(range) if !range.fresh)));
+    assert_eq!(lab.promise(a, address(0x10), 2).unwrap_err(), UpdateRefusal::OtherClient);
+    lab.promise(b, address(0x1f), 3).unwrap();
+    let mut lab = lab.restarted();
+    lab.pass(100);
+    assert_eq!(lab.state(address(0x10)), LeaseState::Active);
+    lab.pass(10);
+    assert_eq!(lab.state(address(0x10)), LeaseState::Expired);
+}
+
+#[test]
+fn a_later_import_replaces_an_earlier_one_and_only_by_order_what_a_frontend_gave() {
+    let mut lab = Lab::new();
+    import(&mut lab, lease(0x10, 1, 100), false);
+    assert_eq!(import(&mut lab, lease(0x10, 2, 50), false), Taken);
+    assert_eq!(lab.take_changes(), [ChangeKind::Leased, ChangeKind::Ended, ChangeKind::Leased]);
+    let a = lab.open("a");
+    lab.promise(a, address(0x10), 2).unwrap();
+    assert_eq!(import(&mut lab, lease(0x10, 2, 200), false), Taken);
+    assert_eq!(import(&mut lab, lease(0x10, 1, 200), false), Refused);
+    assert_eq!(import(&mut lab, lease(0x10, 1, 200), true), Taken);
+    assert_eq!(lab.lease(address(0x10)).binding.duid.as_bytes()[4], 1);
+}
+
+#[test]
+fn what_no_pool_leases_gets_no_record_and_a_reservation_waits_for_another_clients_lease() {
+    let mut lab = Lab::new();
+    let host = v1::Host {
+        name: "h".into(),
+        duid: vec![0, 3, 0, 1, 1],
+        fixed: vec![address(0x11).into(), address(0x98).into()],
+        ..Default::default()
+    };
+    lab.apply(vec![Command::PutHosts { hosts: vec![host], replace: false }]);
+    assert_eq!(import(&mut lab, lease(0x11, 1, 100), false), Fixed);
+    for refused in [
+        lease(0x98, 2, 100),
+        lease(0x99, 1, 100),
+        v1::ImportedLease { kind: v1::IaKind::Pd.into(), ..lease(0x10, 1, 100) },
+        v1::ImportedLease { duid: Vec::new(), ..lease(0x10, 1, 100) },
+        v1::ImportedLease::default(),
+    ] {
+        assert_eq!(import(&mut lab, refused, true), Refused);
+    }
+    assert!(lab.machine.leases.is_empty());
+    // The old server lets another client's lease run out before the host gets the address.
+    assert_eq!(import(&mut lab, lease(0x11, 2, 100), false), Taken);
+    let is_open = |lab: &Lab| lab.machine.reservation(address(0x11)).unwrap().access == Access::Open;
+    lab.pass(100);
+    assert!(!is_open(&lab));
+    lab.pass(20);
+    lab.pass(1);
+    assert!(is_open(&lab));
+}
+
+#[test]
+fn a_declined_address_stays_in_quarantine_and_an_endless_lease_holds_no_session_back() {
+    let mut lab = Lab::new();
+    import(&mut lab, v1::ImportedLease { declined: true, ..lease(0x10, 0, 100) }, false);
+    assert_eq!(lab.state(address(0x10)), LeaseState::Abandoned);
+    import(&mut lab, lease(0x11, 1, u32::MAX), false);
+    let endless = lab.lease(address(0x11));
+    assert_eq!(endless.valid_until, ClusterTime::NEVER);
+    assert!(endless.acked_until.saturating_since(lab.now()).as_secs() <= VALID_SECS.into());
+}
