@@ -94,6 +94,9 @@ pub fn run(command: &ExportCommand) -> Result<(), Failure> {
     files.extend(busiest.map(|ours| ("kea-dhcp6-serverid", colons(&ours.server_duid))));
     files.extend(subnets.database.map(|dialect| ("kea-leases6.sql", sql(&rows, dialect))));
     write(out, &files)?;
+    if let Some(advice) = busiest.and_then(|ours| server_id(&ours.server_duid)) {
+        output::tell(format_args!("warning: {advice}"));
+    }
     if network.relationships.len() != 1 {
         output::tell(
             "warning: there are several logical servers, and Kea has one DUID. Clients of the others find Kea when they rebind",
@@ -121,7 +124,7 @@ async fn ask(access: &StoreAccess) -> Result<(v1::Network, Vec<v1::LeaseInfo>), 
         .await?;
     for frontend in frontends.frontends.iter().filter(|f| f.current && f.epoch > 0 && !f.closed) {
         let how = if frontend.live {
-            "still serves. Stop it, and export again"
+            "still serves. Stop it, and export again into another folder"
         } else {
             "did not stop cleanly. Its last leases may be missing"
         };
@@ -137,7 +140,7 @@ fn lifetime(lease: &Lease, info: &v1::LeaseInfo, network: &v1::Network) -> Optio
         LeaseState::Abandoned => {
             let pool = network.pools.iter().find(|pool| pool.name == info.pool_name);
             let quarantine = pool.map_or(86_400, |pool| pool.decline_quarantine_secs);
-            lease.state_since + std::time::Duration::from_secs(quarantine.into())
+            lease.valid_until.max(lease.state_since + std::time::Duration::from_secs(quarantine.into()))
         }
         _ => return None,
     };
@@ -147,6 +150,22 @@ fn lifetime(lease: &Lease, info: &v1::LeaseInfo, network: &v1::Network) -> Optio
     let left = ends.as_millis().checked_sub(info.cluster_time_ms)?.div_ceil(1000);
     let valid = u64::from(lease.valid.finite_secs().unwrap_or(0)).max(left);
     Some((u32::try_from(valid).unwrap_or(u32::MAX).min(u32::MAX - 1), left)).filter(|_| left > 0)
+}
+
+/// What Kea needs beside its file. It replaces a DUID there that is of another type than its configuration says, by default LLT.
+fn server_id(duid: &[u8]) -> Option<String> {
+    let (kind, key, number, rest) = match *duid {
+        [0, 1, ..] => return None,
+        [0, 2, a, b, c, d, ref rest @ ..] => ("EN", "enterprise-id", u32::from_be_bytes([a, b, c, d]), rest),
+        [0, 3, a, b, ref rest @ ..] => ("LL", "htype", u16::from_be_bytes([a, b]).into(), rest),
+        _ => {
+            return Some("Kea cannot have a DUID of this type. Clients find Kea when they rebind".to_owned());
+        }
+    };
+    Some(format!(
+        r#"Kea keeps this DUID only if its file has "server-id": {{ "type": "{kind}", "{key}": {number}, "identifier": "{}" }}"#,
+        hex(rest)
+    ))
 }
 
 fn colons(octets: &[u8]) -> String {

@@ -241,3 +241,14 @@ fn a_reserved_prefix_has_its_subnets_lifetime_and_a_subnet_that_is_all_delegated
     assert_eq!(network(&imported).to_wire().hosts[0].valid_lifetime_secs, 2600);
     assert!(imported.report.text(false).contains("subnet6[1].subnet: the link has it without"));
 }
+
+#[test]
+fn subnets_without_numbers_are_counted_as_kea_does() {
+    let shared = r#""shared-networks": [{ "name": "n", "subnet6": [{ "subnet": "2001:db8:2::/64" }] }]"#;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, format!(r#"{{ "Dhcp6": {{ {SUBNET}, {shared} }} }}"#)).unwrap();
+    let subnets = kea::subnets::Subnets::read(file.path()).unwrap();
+    let numbers =
+        ["2001:db8::1/128", "2001:db8:2::1/128"].map(|address| subnets.of_address(address.parse().unwrap()));
+    assert_eq!(numbers, [Some(2), Some(1)]);
+}

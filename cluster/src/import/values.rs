@@ -1,5 +1,6 @@
 //! Turns the values of options into octets. The types have Kea's names.
 
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use leasehold_proto::options::{Dictionary, Value, encode_name, octets_of};
@@ -142,4 +143,25 @@ pub(super) fn our_type(types: &[&str], is_array: bool) -> Option<String> {
         })
     };
     Some(types.iter().map(ours).collect::<Option<Vec<_>>>()?.join(", ") + if is_array { "+" } else { "" })
+}
+
+/// What the report says of a subnet in which delegated prefixes lie.
+pub(super) const DELEGATED: &str = "the link has it without the prefixes that are delegated. A relay whose link-address lies in these \
+    gets no answer until you write a `select` for it";
+
+/// The parts of a prefix around those that are delegated.
+pub(super) fn without(prefix: Prefix, delegated: &BTreeSet<Prefix>) -> Vec<Prefix> {
+    let (mut left, mut parts) = (vec![prefix], Vec::new());
+    while let Some(part) = left.pop() {
+        let inside = delegated.range(part..=Prefix::address(part.last_bits())).next();
+        match inside.filter(|inside| part.contains(**inside)) {
+            None => parts.push(part),
+            Some(inside) if *inside == part => {}
+            Some(_) => {
+                let half = |bits| Prefix::containing(bits, u32::from(part.len_bits()) + 1).ok();
+                left.extend([part.last_bits(), part.bits()].into_iter().filter_map(half));
+            }
+        }
+    }
+    parts
 }

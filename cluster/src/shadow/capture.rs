@@ -16,7 +16,7 @@ use pcap_file::pcap::PcapReader;
 use pcap_file::pcapng::{Block, PcapNgReader};
 use socket2::{Domain, SockFilter, Socket, Type};
 
-const SERVER_PORT: u16 = 547;
+pub(super) const SERVER_PORT: u16 = 547;
 /// Room for some seconds of a busy server.
 const BUFFER_LEN: usize = 32 << 20;
 
@@ -88,9 +88,7 @@ pub(super) fn read(path: &Path, mut take: impl FnMut(Heard) -> bool) -> Result<(
     let mut broken = None;
     if file.fill_buf().map_err(|error| wrong(&error))?.starts_with(b"\n\r\r\n") {
         let mut reader = PcapNgReader::new(file).map_err(|error| wrong(&error))?;
-        while let Some(Ok((block, _))) =
-            reader.next_block().map(|next| next.map_err(|error| broken = Some(wrong(&error))))
-        {
+        while let Some(Ok((block, _))) = reader.next_block().map(|next| next.map_err(|_| broken = Some(()))) {
             let Block::EnhancedPacket(packet) = block else { continue };
             let packet = packet.into_owned();
             let kind =
@@ -102,15 +100,13 @@ pub(super) fn read(path: &Path, mut take: impl FnMut(Heard) -> bool) -> Result<(
     } else {
         let mut reader = PcapReader::new(file).map_err(|error| wrong(&error))?;
         let kind = reader.header().datalink;
-        while let Some(Ok(packet)) =
-            reader.next_packet().map(|next| next.map_err(|error| broken = Some(wrong(&error))))
-        {
+        while let Some(Ok(packet)) = reader.next_packet().map(|next| next.map_err(|_| broken = Some(()))) {
             if !frame(kind, packet.data(), packet.orig_len(), packet.timestamp())? {
                 break;
             }
         }
     }
-    take(Heard::End(broken));
+    take(Heard::End(broken.map(|()| format!("{} breaks off, and is compared up to there", path.display()))));
     Ok(())
 }
 

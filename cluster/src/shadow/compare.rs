@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use leasehold_frontend::codec::reply::{ServerIa, ServerMessage, Status};
+use leasehold_frontend::codec::reply::{ServerIa, ServerMessage, ServerMessageKind, Status};
+use leasehold_frontend::codec::wire::opt;
 use leasehold_frontend::codec::{ClientMessage, IaKind, IaLease, MessageKind};
 use leasehold_proto::network::Network;
 use leasehold_proto::options::Dictionary;
@@ -11,6 +12,7 @@ use leasehold_proto::words::Prefix;
 use leasehold_store::machine::Machine;
 
 use super::following::prefix_of;
+use crate::admin::hex;
 use crate::import::lifetime;
 
 /// The names of the status codes. Source: RFC 9915 §21.13.
@@ -24,6 +26,14 @@ pub(super) struct Difference {
     pub(super) live: String,
     pub(super) ours: String,
     pub(super) reason: String,
+}
+
+const FIRST_LEASE: &str = "a first lease is no longer than `mclt`";
+
+impl Difference {
+    pub(super) fn is_expected(&self) -> bool {
+        self.reason.starts_with(FIRST_LEASE)
+    }
 }
 
 /// One message, and what is known of how Leasehold came to its answer.
@@ -93,6 +103,17 @@ impl Comparison<'_, '_> {
             (_, None) if this.event.reason == "client_not_allowed" => {
                 format!("{}{}", this.event.text, this.classes())
             }
+            (_, None) if this.event.reason == "no_link" => {
+                let said = this
+                    .event
+                    .relays
+                    .last()
+                    .and_then(|relay| <[u8; 16]>::try_from(&relay.link_address[..]).ok());
+                format!(
+                    "no link has the relay's link-address {}",
+                    std::net::Ipv6Addr::from(said.unwrap_or_default())
+                )
+            }
             (_, None) => this.event.text.clone(),
             (None, _) => {
                 format!("nothing in the network keeps the client from being served{}", this.classes())
@@ -104,7 +125,8 @@ impl Comparison<'_, '_> {
             Some(said) => format!("Leasehold says: {}", said.text.escape_ascii()),
             None => "Leasehold tells in each IA what it cannot give".to_owned(),
         });
-        if live.kind == ours.kind {
+        // Clients read it only in an Advertise.
+        if [live.kind, ours.kind] == [ServerMessageKind::Advertise; 2] {
             let preference = [live, ours].map(|answer| answer.preference.unwrap_or(0).to_string());
             self.differ("preference", preference, |this| {
                 format!("`preference` of a class or of the relationship decides{}", this.classes())
@@ -194,8 +216,23 @@ impl Comparison<'_, '_> {
                 format!("{live}; {ours}{}", this.classes())
             });
         }
-        let ((_, live), (prefix, ours)) =
-            (&live[0], ours.iter().find(|(prefix, _)| *prefix == live[0].0).unwrap_or(&ours[0]));
+        for (theirs, live) in &live {
+            let (prefix, ours) = ours.iter().find(|(prefix, _)| prefix == theirs).unwrap_or(&ours[0]);
+            self.terms(about, *prefix, live, ours);
+        }
+    }
+
+    /// Compares the lifetimes of two leases that stand for each other, and the parts that they exclude.
+    fn terms<'a>(&mut self, about: &str, prefix: Prefix, live: &IaLease<'a>, ours: &IaLease<'a>) {
+        let excluded = [live, ours].map(|lease| {
+            lease.options.first(opt::PD_EXCLUDE).map_or("none".to_owned(), |data| format!("0x{}", hex(data)))
+        });
+        self.differ("excluded prefix", excluded, |this| {
+            format!(
+                "it follows from `exclude_length` and `exclude_subnet`; the prefix is {}",
+                this.source(prefix)
+            )
+        });
         if live.preferred_secs.abs_diff(ours.preferred_secs) > 1
             || live.valid_secs.abs_diff(ours.valid_secs) > 1
         {
@@ -207,7 +244,7 @@ impl Comparison<'_, '_> {
                 )
             });
             self.differ(format!("lifetimes of the {about}"), times, |this| {
-                this.why_lifetimes(*prefix, live, ours)
+                this.why_lifetimes(prefix, live, ours)
             });
         }
     }
@@ -220,9 +257,7 @@ impl Comparison<'_, '_> {
         };
         let (name, lacks) = (&pool.name, live.valid_secs.abs_diff(ours.valid_secs));
         if ours.valid_secs < live.valid_secs && ours.valid_secs == pool.mclt.to_wire() {
-            format!(
-                "a first lease is no longer than `mclt` of pool {name}; the first renewal has the whole lifetime"
-            )
+            format!("{FIRST_LEASE} of pool {name}; the first renewal has the whole lifetime")
         } else if lacks > 0
             && live.preferred_secs.abs_diff(ours.preferred_secs).abs_diff(lacks) <= 1
             && lacks < ours.valid_secs / 2

@@ -30,7 +30,7 @@ fn imported(
         preferred_lifetime_secs: lease.preferred_secs,
         valid_lifetime_secs: valid_secs,
         left_secs: valid_secs,
-        declined: false,
+        ..Default::default()
     }
 }
 
@@ -47,6 +47,10 @@ fn promised(answer: Option<&ServerMessage<'_>>) -> Vec<v1::ImportedLease> {
 }
 
 fn import(twin: &mut Twin, leases: Vec<v1::ImportedLease>) {
+    let known = |lease: &v1::ImportedLease| {
+        twin.machine.lease(leasehold_proto::convert::prefix(lease.prefix.as_ref()?).ok()?)
+    };
+    twin.learnt += leases.iter().filter(|lease| known(lease).is_none()).count();
     if !leases.is_empty() {
         twin.apply(Command::ImportLeases(v1::ImportLeases { leases, replace: true }));
     }

@@ -42,6 +42,8 @@ use twin::Twin;
 
 /// The most datagrams that wait to be compared.
 const QUEUE_LEN: usize = 16_384;
+/// With so many leases the twin begins anew, which bounds its memory. It learns each again when its client renews.
+const LEARNT_MAX: usize = 500_000;
 
 /// Arguments of `leasehold shadow`.
 #[derive(Args, Debug)]
@@ -71,6 +73,8 @@ pub struct ShadowCommand {
 
 struct Shadow {
     twin: Twin,
+    /// What the twin is made of.
+    parts: (v1::Network, Vec<v1::Host>, Vec<Interface>),
     network: Arc<Network>,
     dictionary: Dictionary,
     /// Those that the network file has.
@@ -133,9 +137,10 @@ impl Shadow {
     fn new(wire: v1::Network, hosts: &[v1::Host], interfaces: Vec<Interface>) -> Result<Self, String> {
         let server_duids = wire.relationships.iter().map(|ours| ours.server_duid.clone()).collect();
         let dictionary = Dictionary::new(&wire.definitions).unwrap_or_default();
-        let (twin, network) = Twin::new(wire, hosts, interfaces)?;
+        let (twin, network) = Twin::new(wire.clone(), hosts, interfaces.clone())?;
         Ok(Self {
             twin,
+            parts: (wire, hosts.to_vec(), interfaces),
             network,
             dictionary,
             server_duids,
@@ -189,6 +194,12 @@ impl Shadow {
     fn reach(&mut self, now: Duration) {
         while let Some(pair) = self.pairs.overdue(now) {
             self.judge(&pair);
+        }
+        let (wire, hosts, interfaces) = &self.parts;
+        if self.twin.learnt >= LEARNT_MAX
+            && let Ok(anew) = Twin::new(wire.clone(), hosts, interfaces.clone())
+        {
+            (self.twin, self.network) = anew;
         }
         self.twin.reach(now);
     }
@@ -244,7 +255,10 @@ impl Shadow {
         }
         let found = comparison.found;
         self.tally.compared += 1;
+        self.tally.answered += u64::from(live.is_some());
         self.tally.alike += u64::from(found.is_empty());
+        self.tally.only_expected +=
+            u64::from(!found.is_empty() && found.iter().all(compare::Difference::is_expected));
         let who = if event.duid.is_empty() { client.to_string() } else { hex(&event.duid) };
         for difference in found {
             let kind = if event.message.is_empty() { "message" } else { &event.message };

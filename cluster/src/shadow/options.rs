@@ -1,6 +1,7 @@
 //! Compares the options of two answers, and finds where the network has ours.
 
 use std::collections::BTreeSet;
+use std::net::Ipv6Addr;
 
 use leasehold_frontend::codec::reply::ServerMessage;
 use leasehold_frontend::codec::wire::opt;
@@ -42,7 +43,7 @@ impl Comparison<'_, '_> {
         for code in codes.into_iter().filter(|code| !STRUCTURE.contains(code)) {
             let values = [live, ours].map(|answer| answer.options.all(code).collect::<BTreeSet<_>>());
             if values[0] == values[1]
-                || code == opt::CLIENT_FQDN && has_made_name(live) && has_made_name(ours)
+                || code == opt::CLIENT_FQDN && name_but_address(live) == name_but_address(ours)
             {
                 continue;
             }
@@ -86,6 +87,7 @@ impl Comparison<'_, '_> {
             _ if code == opt::CLIENT_FQDN => {
                 "the name follows from [names] or the host, and no DNS update is made".to_owned()
             }
+            _ if code == opt::IA_TA => "temporary addresses are obsolete, and are not leased".to_owned(),
             Some(place) if !ours.is_empty() => format!("it comes from {place}{}", self.classes()),
             Some(place) if !is_asked => {
                 format!("the client does not ask for it, and {place} has no `force` for it")
@@ -128,10 +130,11 @@ impl Comparison<'_, '_> {
     }
 }
 
-/// Whether an answer tells a name that is made of its address, and so differs with it.
-fn has_made_name(answer: &ServerMessage<'_>) -> bool {
+/// The name that an answer tells, without the address of which it may be made.
+fn name_but_address(answer: &ServerMessage<'_>) -> String {
     let told = answer.options.first(opt::CLIENT_FQDN).map(name).unwrap_or_default();
-    let mut leases = answer.ias.iter().flat_map(leasehold_frontend::codec::reply::ServerIa::leases);
-    leases
-        .any(|lease| told.contains(&std::net::Ipv6Addr::from_bits(lease.bits).to_string().replace(':', "-")))
+    let leases = answer.ias.iter().flat_map(|ia| ia.leases());
+    leases.fold(told, |told, lease| {
+        told.replace(&Ipv6Addr::from_bits(lease.bits).to_string().replace(':', "-"), "*")
+    })
 }

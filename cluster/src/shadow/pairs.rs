@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use leasehold_frontend::codec::wire::{RELAY_LEVELS_MAX, msg, opt};
 
-use super::capture::Datagram;
+use super::capture::{Datagram, SERVER_PORT};
 
 /// How long the live server has for its answer.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -90,6 +90,14 @@ impl Pairs {
         let (inner, peer) = innermost(&datagram.payload)?;
         let [kind, a, b, c] = *inner.first_chunk()?;
         let is_answer = matches!(kind, msg::ADVERTISE | msg::REPLY | msg::ADDR_REG_REPLY);
+        // Any client can send an answer to the servers, as it is or as a relay's message.
+        if is_answer
+            && (datagram.source.1 != SERVER_PORT
+                || datagram.payload[0] == msg::RELAY_FORWARD
+                || datagram.destination.is_multicast())
+        {
+            return None;
+        }
         let client = peer.unwrap_or(if is_answer { datagram.destination } else { datagram.source.0 });
         let key = (client, [a, b, c], option(inner, opt::CLIENT_ID).unwrap_or_default().to_vec());
         if is_answer {

@@ -15,7 +15,11 @@ const SHOWN_MAX: usize = 200;
 #[derive(Default, Serialize)]
 pub(super) struct Tally {
     pub(super) compared: u64,
+    /// By the live server.
+    pub(super) answered: u64,
     pub(super) alike: u64,
+    /// Messages with no other differences than those that every network has.
+    pub(super) only_expected: u64,
     /// Messages whose answers might yet have come.
     pub(super) unfinished: u64,
     pub(super) lone_answers: u64,
@@ -93,6 +97,11 @@ impl Tally {
             self.differences.iter().map(|kind| format!("{:>8}  {}", kind.count, kind.line())).collect();
         let notes = [
             (self.others, "differences are of further kinds"),
+            (self.only_expected, "messages differ only by a first lease's `mclt`, which is as expected"),
+            (
+                if self.answered == 0 { self.compared } else { 0 },
+                "messages, and not one answer: are both directions heard?",
+            ),
             (self.unfinished, "messages still waited for the live server's answer, and are not compared"),
             (self.lone_answers, "answers were to messages that were not heard, or were answered before"),
             (

@@ -42,6 +42,8 @@ impl ReplySink for Answer {
 
 pub(super) struct Twin {
     pub(super) machine: Machine,
+    /// For how many addresses the live server's answers have made records.
+    pub(super) learnt: usize,
     hub: Hub,
     engine: Engine,
     now: LocalTime,
@@ -82,6 +84,7 @@ impl Twin {
         let frontend = FrontendId::new(NAME).map_err(|error| error.to_string())?;
         let mut twin = Self {
             machine: Machine::default(),
+            learnt: 0,
             hub: Hub::new(HubSettings::default()),
             engine: Engine::new(Settings { frontend, hash_key: key, limits: Limits::default() }),
             now: LocalTime::from_millis(1000),

@@ -48,11 +48,22 @@ impl Members {
     }
 }
 
+fn note_known(test: &Statement) {
+    if test.words().iter().any(|word| word == "known") {
+        test.change("`known` holds for hosts. In dhcpd it never does in this place");
+    }
+}
+
 impl<'s> Conversion<'s> {
     /// Converts the declared classes. As in dhcpd, the first one that says something counts, and a subclass goes first.
     pub(super) fn classes(&mut self, root: &'s Statement, global: &Scope<'s>) {
         let mut subclasses: BTreeMap<String, Vec<(Vec<u8>, &Statement)>> = BTreeMap::new();
-        for statement in root.inside().iter().filter(|statement| statement.is("subclass")) {
+        for statement in root
+            .inside()
+            .iter()
+            .flat_map(|outer| if outer.is("group") { outer.inside() } else { std::slice::from_ref(outer) })
+            .filter(|statement| statement.is("subclass"))
+        {
             if let [_, class, value] = &statement.tokens[..] {
                 subclasses
                     .entry(class.plain())
@@ -62,6 +73,10 @@ impl<'s> Conversion<'s> {
         }
         for class in root.inside().iter().filter(|statement| statement.is("class")) {
             let theirs = class.joined(1);
+            if self.class_of.contains_key(&theirs) {
+                class.leave_out("it is declared above, and dhcpd joins the two: make one block of them");
+                continue;
+            }
             let name = self.class_names.give(&theirs);
             if name == theirs {
                 class.take()
@@ -80,6 +95,7 @@ impl<'s> Conversion<'s> {
                 let text = translate(tokens, &self.definitions)
                     .map_or_else(|why| statement.refuse(format!("{why}. So the class has no members")), Some);
                 is_whole &= text.is_some();
+                note_known(statement);
                 statement.take();
                 match text {
                     Some(value) if statement.is("spawn") => {
@@ -136,6 +152,7 @@ impl<'s> Conversion<'s> {
         table.set("name", name);
         self.of_classes.extend(scope.write_own_lifetimes(around, &mut table));
         scope.preference.into_iter().for_each(|value| table.set("preference", value));
+        self.with_vendors.push((block, scope.vendors()));
         scope.write_options(&self.definitions, &mut table);
         table
     }
@@ -164,6 +181,14 @@ impl<'s> Conversion<'s> {
                 [] if branch.is("else") => Ok("member('ALL')".to_owned()),
                 tokens => expression::test(tokens, &self.definitions),
             };
+            // A test that needs an option of DHCPv4 never holds, so the branches after it stay as they are.
+            let is_negated = words.iter().any(|word| ["not", "or", "!"].contains(&word.as_str()));
+            let is_v4 =
+                |pair: &[String]| ["option", "exists"].contains(&pair[0].as_str()) && !pair[1].contains('.');
+            if !is_negated && words.windows(2).any(is_v4) {
+                branch.leave_out("it tests an option of DHCPv4, and so never holds");
+                continue;
+            }
             let before =
                 passed.take().filter(|tests| tests.iter().map(String::len).sum::<usize>() < TEST_LEN_MAX);
             let (Some(mut before), Some(own)) = (
@@ -179,6 +204,9 @@ impl<'s> Conversion<'s> {
             let name = self.class_names.give(&format!("if-line-{}", branch.line));
             branch
                 .change(format!("it is the class {name}, whose options go before those of links and pools"));
+            if within.is_none() {
+                note_known(branch);
+            }
             let mut table = self.class_table(&name, branch, around);
             table.set("test", test.as_str());
             tables.push(table);

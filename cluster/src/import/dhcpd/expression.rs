@@ -3,7 +3,7 @@
 use leasehold_proto::expression::Expression;
 
 use super::options::Definitions;
-use super::syntax::Token;
+use super::syntax::{Token, number};
 use crate::admin::hex;
 
 const DEPTH_MAX: usize = 24;
@@ -74,7 +74,7 @@ impl Reader<'_> {
     }
 
     fn number(&mut self) -> Result<u32, String> {
-        self.next(|token| token.word().parse().ok())
+        self.next(|token| number(token.word())?.try_into().ok())
     }
 
     /// A comma, and the number after it.
@@ -144,7 +144,8 @@ impl Reader<'_> {
         let flags = if self.eat("~") { "(?si)" } else { self.need("=").map(|()| "(?s)")? };
         let pattern = self
             .next(|token| Some(token.plain().replace('\'', "\\x27")).filter(|_| token.word().is_empty()))?;
-        Ok(format!("match('{flags}.*(?:{pattern}).*', {left})"))
+        // dhcpd's search ends at the first zero octet.
+        Ok(format!("match('{flags}[^\\x00]*(?:{pattern}).*', {left})"))
     }
 
     fn option(&mut self) -> Result<String, String> {

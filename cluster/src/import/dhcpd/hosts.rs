@@ -1,6 +1,9 @@
 //! Makes hosts of dhcpd's hosts.
 
+use std::net::Ipv6Addr;
+
 use leasehold_proto::options::octets_text;
+use leasehold_proto::words::Prefix;
 
 use super::Conversion;
 use super::scope::Scope;
@@ -36,11 +39,22 @@ impl<'s> Conversion<'s> {
         let mut table = Table::new("[[host]]");
         table.set("name", self.host_names.give(&block.joined(1)));
         if addresses.is_empty() && !prefixes.is_empty() {
-            match link {
-                Some(link) => table.set("link", link),
-                None => self.without_link.push(self.tables.len()),
-            }
+            let only = Some(&self.links).filter(|links| links.len() == 1).map(|links| links[0].as_str());
+            link.or(only).into_iter().for_each(|link| table.set("link", link));
+        } else if addresses.is_empty() && link.is_some() {
+            block.change("on other links it does not get the options of the subnet in which it is declared");
         }
+        // It has the parameters of the subnet in which its address lies.
+        let first =
+            addresses.first().and_then(|address| address.parse::<Ipv6Addr>().ok()).filter(|_| link.is_none());
+        let subnet = first.map(|address| Prefix::address(address.to_bits())).and_then(|address| {
+            self.subnets.range(..=address).next_back().filter(|(subnet, _)| subnet.contains(address))
+        });
+        let only = self.subnets.first_key_value().filter(|_| link.is_none() && self.subnets.len() == 1);
+        let around = &subnet
+            .or(only)
+            .map_or_else(|| around.clone(), |(_, subnet)| subnet.under(around, &self.definitions));
+        let has_all_fixed = !addresses.is_empty() && !prefixes.is_empty();
         table.set(key, value);
         table.set("addresses", addresses);
         table.set("prefixes", prefixes);
@@ -49,11 +63,15 @@ impl<'s> Conversion<'s> {
             table.set("hostname", name.joined(1));
         }
         let mut scope = around.without_lifetimes().of(block, &self.definitions);
-        if !around.has_times_of(&self.global) {
-            (scope.valid, scope.preferred) =
-                (scope.valid.or(around.valid), scope.preferred.or(around.preferred));
+        // Without lifetimes of its own it would have those of its link's first pool.
+        if self.of_pools.iter().chain([&self.global.lifetimes()]).any(|other| *other != around.lifetimes()) {
+            scope.valid = scope.valid.or(around.valid).or(Some((around.lifetimes()[1], block)));
         }
-        scope.write_own_lifetimes(around, &mut table);
+        let own = scope.write_own_lifetimes(around, &mut table);
+        if own.is_some_and(|own| !has_all_fixed && self.of_pools.iter().any(|of_pool| *of_pool != own)) {
+            block.change("its lifetimes hold only for its fixed leases. For leases of pools, put it into a class that has them");
+        }
+        self.with_vendors.push((block, scope.vendors()));
         scope.write_options(&self.definitions, &mut table);
         table.comments = block.take_comments();
         self.hosts.push(block);
@@ -79,6 +97,10 @@ impl<'s> Conversion<'s> {
         let data = option.encode(&statement.tokens[from..])?;
         if is_relays {
             statement.change("of the relays that tell it, the one next to the client counts");
+        } else if option.code != 1 {
+            statement.change(
+                "it is compared with what relays say; dhcpd looks only into the client's own message",
+            );
         }
         Ok(match (option.enterprise, option.code, data.split_first_chunk::<4>()) {
             (None, 1, _) => ("duid", colons(&data)),

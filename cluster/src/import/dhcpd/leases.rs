@@ -49,7 +49,14 @@ pub(in crate::import) fn read(file: &Path, text: &str, found: &mut Found) -> Res
                 {
                     let wrong =
                         || "the lease lacks a client, an address, a state, a lifetime or an end".to_owned();
-                    found.add(held.line, lease(&statement, held, is_big_endian).ok_or_else(wrong));
+                    let lease = lease(&statement, held, is_big_endian).ok_or_else(wrong);
+                    // An IA keeps its ended lease for an hour, while another may have the address.
+                    if !lease
+                        .as_ref()
+                        .is_ok_and(|lease| lease.state == State::Ended && found.is_anothers(lease))
+                    {
+                        found.add(held.line, lease);
+                    }
                 }
             }
             _ => {}
@@ -87,6 +94,7 @@ fn lease(ia: &Statement, held: &Statement, is_big_endian: bool) -> Option<Lease>
         prefix,
         kind,
         duid: duid.to_vec(),
+        hardware_address: Vec::new(),
         iaid: if is_big_endian { u32::from_be_bytes(*iaid) } else { u32::from_le_bytes(*iaid) },
         preferred_secs: secs("preferred-life")?,
         valid_secs: secs("max-life")?,

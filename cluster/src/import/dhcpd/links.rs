@@ -1,5 +1,6 @@
 //! Makes links and pools of dhcpd's shared networks, subnets and ranges.
 
+use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 
 use leasehold_proto::words::Prefix;
@@ -26,15 +27,34 @@ fn subnets_in(block: &Statement) -> Vec<(&Statement, Prefix)> {
         .collect()
 }
 
+/// Adds for each `prefix6` in a block the prefixes that it covers, as few as can be.
+fn delegated_in(block: &Statement, found: &mut BTreeSet<Prefix>) {
+    block.inside().iter().for_each(|inner| delegated_in(inner, found));
+    let first = block.tokens.get(1).and_then(|token| token.word().parse::<Ipv6Addr>().ok());
+    let ends = first.zip(values::prefix(&block.joined(2))).filter(|_| block.is("prefix6"));
+    let Some((mut from, last)) = ends.map(|(first, last)| (Some(first.to_bits()), last.last_bits())) else {
+        return;
+    };
+    while let Some(first) = from.filter(|first| *first <= last) {
+        let part =
+            (0..=128).filter_map(|bits| Prefix::new(first, bits).ok()).find(|part| part.last_bits() <= last);
+        from = part.and_then(|part| part.last_bits().checked_add(1));
+        found.extend(part);
+    }
+}
+
 impl<'s> Conversion<'s> {
     /// Converts the declarations in a block. `link`: the link in which it lies.
     pub(super) fn declarations(&mut self, block: &'s Statement, scope: &Scope<'s>, link: Option<&str>) {
+        if block.is("subnet6") {
+            self.subnets.extend(values::prefix(&block.joined(1)).map(|prefix| (prefix, scope.clone())));
+        }
         // dhcpd tries the pools of a link in their order, and the ranges outside of pools last.
         let (ranges, others): (Vec<_>, Vec<_>) =
             block.inside().iter().partition(|inner| inner.is("range6") || inner.is("prefix6"));
         for inner in others {
             match (inner.words().first().map_or("", String::as_str), link) {
-                ("host", _) => self.host(inner, scope, link),
+                ("host", _) => self.declared.push((inner, scope.clone(), link.map(str::to_owned))),
                 ("shared-network" | "subnet6", None) => self.link(inner, scope),
                 ("subnet6", Some(_)) if inner.verdict.borrow().is_some() => {}
                 ("group", _) | ("subnet6", Some(_)) => {
@@ -91,10 +111,22 @@ impl<'s> Conversion<'s> {
             .flat_map(|block| block.comments.take())
             .collect();
         table.set("name", name.as_str());
-        table.set("prefixes", subnets.iter().map(|(_, prefix)| prefix.to_string()).collect::<Vec<_>>());
+        let (mut delegated, mut prefixes) = (BTreeSet::new(), Vec::new());
+        delegated_in(block, &mut delegated);
+        for (subnet, prefix) in &subnets {
+            let parts = values::without(*prefix, &delegated);
+            // If nothing is left, the check of the network says what overlaps.
+            let parts = if parts.is_empty() { vec![*prefix] } else { parts };
+            if parts != [*prefix] {
+                subnet.change(values::DELEGATED);
+            }
+            prefixes.extend(parts.iter().map(|part| format!("{}/{}", part.ip(), part.len_bits())));
+        }
+        table.set("prefixes", prefixes);
         if scope.rapid_commit {
             table.set("rapid_commit", true);
         }
+        self.of_places.extend(scope.vendors());
         scope.write_options(&self.definitions, &mut table);
         let (place, pools) = (self.tables.len(), self.pools.len());
         self.tables.push(table);
@@ -154,6 +186,7 @@ impl<'s> Conversion<'s> {
         self.of_pools.push(scope.lifetimes());
         scope.write_cache(&mut table);
         table.set("classes", classes.to_vec());
+        self.of_places.extend(scope.vendors());
         scope.clone().write_options(&self.definitions, &mut table);
         self.tables.push(table);
         self.pools.push(name);

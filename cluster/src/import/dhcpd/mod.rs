@@ -15,7 +15,9 @@ mod syntax;
 mod tests;
 mod verdicts;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use leasehold_proto::words::Prefix;
 
 use super::draft::{Names, Table, comment, write_bounds};
 use super::report::Report;
@@ -41,8 +43,12 @@ struct Conversion<'s> {
     links: Vec<String>,
     pools: Vec<String>,
     hosts: Vec<&'s Statement>,
-    /// The places of the hosts of which nothing tells the link.
-    without_link: Vec<usize>,
+    /// The hosts as they are declared, each with the scope and the link around it, and the scopes of the subnets.
+    declared: Vec<(&'s Statement, Scope<'s>, Option<String>)>,
+    subnets: BTreeMap<Prefix, Scope<'s>>,
+    /// The vendors of which links and pools have options, and those of which each class and host has.
+    of_places: BTreeSet<u32>,
+    with_vendors: Vec<(&'s Statement, Vec<u32>)>,
     class_names: Names,
     link_names: Names,
     pool_names: Names,
@@ -61,6 +67,16 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
     conversion.classes(&root, &global);
     conversion.of_conditions = conversion.conditions(&root, None, &global);
     conversion.declarations(&root, &global, None);
+    for (host, scope, link) in std::mem::take(&mut conversion.declared) {
+        conversion.host(host, &scope, link.as_deref());
+    }
+    for (block, vendors) in &conversion.with_vendors {
+        if let Some(vendor) = vendors.iter().find(|vendor| conversion.of_places.contains(vendor)) {
+            block.change(format!(
+                "its options of vendor {vendor} replace all of that vendor that a link or a pool has, and dhcpd joins them: add those that it lacks"
+            ));
+        }
+    }
     let Conversion {
         classes,
         of_conditions,
@@ -71,12 +87,8 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
         links,
         pools,
         hosts,
-        without_link,
         ..
     } = conversion;
-    if let [only] = &links[..] {
-        without_link.into_iter().for_each(|at| tables[at].set("link", only.as_str()));
-    }
     if !of_classes.is_empty() {
         let all = [of_classes, of_pools, vec![global.lifetimes()]].concat();
         let [preferred, valid] = [0, 1].map(|at| all.iter().map(|both| both[at]).collect::<Vec<_>>());
@@ -128,7 +140,10 @@ impl<'s> Conversion<'s> {
             links: Vec::new(),
             pools: Vec::new(),
             hosts: Vec::new(),
-            without_link: Vec::new(),
+            declared: Vec::new(),
+            subnets: BTreeMap::new(),
+            of_places: BTreeSet::new(),
+            with_vendors: Vec::new(),
             class_names: Names::default(),
             link_names: Names::default(),
             pool_names: Names::default(),
@@ -143,7 +158,7 @@ fn names(root: &Statement) -> Table {
         |said: &&Statement| said.is("ddns-domainname") && matches!(said.tokens[1..], [Token::Text(_)]);
     if let Some(said) = root.inside().iter().rfind(is_it) {
         said.change("clients are told names in this domain, and no DNS update is made");
-        table.set_with("domain", said.joined(1), said.take_comments());
+        table.set_with("domain", said.joined(1).trim_matches('.'), said.take_comments());
     }
     table
 }

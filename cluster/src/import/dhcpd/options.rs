@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use leasehold_proto::options::{Dictionary, catalogue};
 use leasehold_proto::v1;
 
-use super::syntax::{Statement, Token};
+use super::syntax::{Statement, Token, number};
 use crate::import::draft::Table;
 use crate::import::values;
 
@@ -189,6 +189,16 @@ impl Definitions {
 impl Definition {
     /// The octets of a value.
     pub(super) fn encode(&self, tokens: &[Token]) -> Result<Vec<u8>, String> {
+        // Octets may go on in the next line, after a colon.
+        let goes_on = |token: &Token, _: &Token| token.word().ends_with(':') && !token.word().ends_with("::");
+        let whole = |parts: &[Token]| {
+            if let [only] = parts {
+                only.clone()
+            } else {
+                Token::Word(parts.iter().map(Token::word).collect())
+            }
+        };
+        let tokens: Vec<Token> = tokens.chunk_by(goes_on).map(whole).collect();
         let mut tokens: Vec<&Token> = tokens.iter().filter(|token| token.word() != ",").collect();
         match (&self.types[..], &tokens[..]) {
             (["empty"], []) => return Ok(Vec::new()),
@@ -205,6 +215,9 @@ impl Definition {
                 ("binary", _) => token.octets(),
                 ("string", _) => {
                     token.octets().filter(|_| token.word().is_empty()).or_else(|| Some(token.plain().into()))
+                }
+                (_, word) if kind.contains("int") => {
+                    number(word).and_then(|number| values::one(kind, &number.to_string()))
                 }
                 ("boolean", "on") => Some(vec![1]),
                 ("boolean", "off") => Some(vec![0]),

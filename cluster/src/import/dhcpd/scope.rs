@@ -6,9 +6,10 @@ use leasehold_proto::options::{catalogue, is_requestable};
 use leasehold_proto::v1::{DhcpOption, DhcpOptions};
 
 use super::options::Definitions;
-use super::syntax::Statement;
+use super::syntax::{Statement, number};
 use crate::config::options_table;
 use crate::import::draft::{Table, lifetime};
+use crate::import::report::Verdict;
 
 /// dhcpd's defaults.
 const VALID_SECS: u32 = 43_200;
@@ -22,8 +23,17 @@ const SERVER_ID: u16 = 2;
 /// A number, and the statement that has it.
 type Said<'s> = Option<(u32, &'s Statement)>;
 
+#[derive(Clone, Copy, PartialEq)]
+enum Place {
+    Top,
+    Class,
+    Other,
+}
+
 #[derive(Clone, Default)]
 pub(super) struct Scope<'s> {
+    /// The parameters of the blocks around it and of its own, from the outside in.
+    said: Vec<&'s Statement>,
     /// The options that no table around it has, by code.
     options: BTreeMap<u16, Vec<u8>>,
     /// All options of vendors, by enterprise and code. Those of one vendor replace each other whole here.
@@ -44,40 +54,47 @@ impl<'s> Scope<'s> {
     /// The scope of a block inside this one. The order of its statements does not matter.
     pub(super) fn of(&self, block: &'s Statement, definitions: &Definitions) -> Self {
         let mut scope = self.clone();
+        let place = match block.tokens.first() {
+            None => Place::Top,
+            _ if block.is("class") || block.is("subclass") => Place::Class,
+            _ => Place::Other,
+        };
         for statement in block.inside().iter().filter(|statement| statement.verdict.borrow().is_none()) {
-            let words = statement.words();
-            let (field, value) = match &words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-                ["default-lease-time", secs] => (&mut scope.valid, *secs),
-                ["preferred-lifetime", secs] => (&mut scope.preferred, *secs),
-                ["option", "dhcp-renewal-time", secs] => (&mut scope.timers[0], *secs),
-                ["option", "dhcp-rebinding-time", secs] => (&mut scope.timers[1], *secs),
-                ["dhcp-cache-threshold", percent] => (&mut scope.cache_percent, *percent),
-                ["option" | "supersede", name, ..] => {
-                    let is_global = block.tokens.is_empty();
-                    match scope.option(
-                        statement,
-                        name,
-                        definitions,
-                        is_global || block.is("class") || block.is("subclass"),
-                        is_global,
-                    ) {
-                        Ok(()) => statement.take(),
-                        Err(why) => statement.leave_out(why),
-                    }
-                    scope.comments.extend(statement.take_comments());
-                    continue;
-                }
-                _ => continue,
-            };
-            match value.parse().or_else(|_| value.parse().map(i32::cast_unsigned)) {
-                Ok(number) => {
-                    statement.take();
-                    *field = Some((number, statement));
-                }
-                Err(_) => statement.leave_out("it has no whole number"),
-            }
+            scope.read(statement, place, definitions);
+            // No scope differs from another in what the top of the file says.
+            let is_taken = matches!(*statement.verdict.borrow(), Some(Verdict::Taken | Verdict::Changed(_)));
+            scope.said.extend((is_taken && place != Place::Top).then_some(statement));
         }
         scope
+    }
+
+    /// Takes a statement, if it is a parameter.
+    fn read(&mut self, statement: &'s Statement, place: Place, definitions: &Definitions) {
+        let words = statement.words();
+        let (field, value) = match &words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+            ["default-lease-time", secs] => (&mut self.valid, *secs),
+            ["preferred-lifetime", secs] => (&mut self.preferred, *secs),
+            ["option", "dhcp-renewal-time", secs] => (&mut self.timers[0], *secs),
+            ["option", "dhcp-rebinding-time", secs] => (&mut self.timers[1], *secs),
+            ["dhcp-cache-threshold", percent] => (&mut self.cache_percent, *percent),
+            ["option" | "supersede", name, ..] => {
+                match self.option(statement, name, definitions, place) {
+                    Ok(()) => statement.take(),
+                    Err(why) => statement.leave_out(why),
+                }
+                return self.comments.extend(statement.take_comments());
+            }
+            _ => return,
+        };
+        match number(value).and_then(|number| {
+            u32::try_from(number).or_else(|_| i32::try_from(number).map(i32::cast_unsigned)).ok()
+        }) {
+            Some(number) => {
+                statement.take();
+                *field = Some((number, statement));
+            }
+            None => statement.leave_out("it has no whole number"),
+        }
     }
 
     fn option(
@@ -85,10 +102,9 @@ impl<'s> Scope<'s> {
         statement: &Statement,
         name: &str,
         definitions: &Definitions,
-        has_preference: bool,
-        is_global: bool,
+        place: Place,
     ) -> Result<(), String> {
-        let option = definitions.named(name)?;
+        let (option, is_global) = (definitions.named(name)?, place == Place::Top);
         let (code, data) = (option.code, option.encode(&statement.tokens[2..])?);
         if let Some(vendor) = option.enterprise {
             self.vendors.insert(vendor);
@@ -96,11 +112,16 @@ impl<'s> Scope<'s> {
             return Ok(());
         }
         match (code, catalogue::reserved(code)) {
-            (PREFERENCE, _) if has_preference => self.preference = data.first().copied(),
+            (PREFERENCE, _) if place != Place::Other => self.preference = data.first().copied(),
             (RAPID_COMMIT, _) if is_global => self.rapid_commit = true,
             (SERVER_ID, _) if is_global => self.server_id = Some(data),
             (_, Some(reserved)) => {
                 return Err(format!("option {code} cannot be configured here: {}", reserved.what));
+            }
+            // HTTP boot needs Vendor Class in the answer.
+            _ if !is_requestable(code) && !is_global => {
+                self.checked(code, data, definitions)?;
+                statement.change("it is sent to all clients in this place, whether they ask for it or not");
             }
             _ if !is_requestable(code) => {
                 return Err(
@@ -108,15 +129,36 @@ impl<'s> Scope<'s> {
                         .to_owned(),
                 );
             }
-            _ => {
-                let checked = definitions.dictionary.check(code.into(), &data);
-                checked
-                    .and_then(|()| definitions.dictionary.check_new(code.into(), &data))
-                    .map_err(|error| error.to_string())?;
-                self.options.insert(code, data);
-            }
+            _ => self.checked(code, data, definitions)?,
         }
         Ok(())
+    }
+
+    fn checked(&mut self, code: u16, data: Vec<u8>, definitions: &Definitions) -> Result<(), String> {
+        let checked = definitions.dictionary.check(code.into(), &data);
+        checked
+            .and_then(|()| definitions.dictionary.check_new(code.into(), &data))
+            .map_err(|error| error.to_string())?;
+        self.options.insert(code, data);
+        Ok(())
+    }
+
+    /// The vendors of which it has options of its own.
+    pub(super) fn vendors(&self) -> Vec<u32> {
+        self.vendors.iter().copied().collect()
+    }
+
+    /// This scope of a subnet, with what the groups around a host say that are not around the subnet too.
+    pub(super) fn under(&self, groups: &Self, definitions: &Definitions) -> Self {
+        let shared = self
+            .said
+            .iter()
+            .zip(&groups.said)
+            .take_while(|(one, other)| std::ptr::eq(**one, **other))
+            .count();
+        let mut both = Self { comments: groups.comments.clone(), ..self.clone() };
+        groups.said[shared..].iter().for_each(|statement| both.read(statement, Place::Other, definitions));
+        both
     }
 
     pub(super) fn has_options(&self) -> bool {
@@ -125,7 +167,11 @@ impl<'s> Scope<'s> {
 
     /// Moves the options into a table. The tables inside it need not have them again.
     pub(super) fn write_options(&mut self, definitions: &Definitions, table: &mut Table) {
-        let option = |code, data| DhcpOption { code, data, forced: false };
+        let option = |code: u32, data| DhcpOption {
+            code,
+            data,
+            forced: u16::try_from(code).is_ok_and(|code| !is_requestable(code)),
+        };
         let mut options: Vec<_> = std::mem::take(&mut self.options)
             .into_iter()
             .map(|(code, data)| option(code.into(), data))
@@ -182,7 +228,9 @@ impl<'s> Scope<'s> {
                 return default.min(most);
             };
             let part = ((f64::from(secs) / preferred * 1000.0).round() / 1000.0).clamp(0.001, most);
-            if (part * preferred - f64::from(secs)).abs() >= 0.5 {
+            if self.lifetimes()[0] == u32::MAX {
+                statement.change("a lease that is preferred for ever is never renewed");
+            } else if (part * preferred - f64::from(secs)).abs() >= 0.5 {
                 statement.change(format!(
                     "it is {part} of the preferred lifetime, which is about {:.0} s",
                     part * preferred

@@ -45,6 +45,15 @@ impl Token {
     }
 }
 
+/// A number as in C: hexadecimal after `0x`, octal after `0`.
+pub(super) fn number(word: &str) -> Option<i64> {
+    match (word.strip_prefix("0x"), word.strip_prefix('0')) {
+        (Some(digits), _) => i64::from_str_radix(digits, 16).ok(),
+        (_, Some(_)) => i64::from_str_radix(word, 8).ok(),
+        _ => word.parse().ok(),
+    }
+}
+
 impl fmt::Display for Token {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -86,7 +95,12 @@ impl Statement {
 
     pub(super) fn judge(&self, verdict: Verdict) {
         let old = self.verdict.take();
-        self.verdict.replace(old.max(Some(verdict)));
+        self.verdict.replace(match (old, verdict) {
+            (Some(Verdict::Changed(old)), Verdict::Changed(new)) if !old.contains(&new) => {
+                Some(Verdict::Changed(format!("{old}; {new}")))
+            }
+            (old, new) => old.max(Some(new)),
+        });
     }
 
     pub(super) fn take(&self) {
@@ -157,7 +171,12 @@ impl<'t> Reader<'t> {
                 [b'"', ..] => break,
                 [b'\\', b'x', ..] => (number(at + 2, 2, 16).ok_or("write \\x with two digits")?, 4),
                 [b'\\', b'0'..=b'3', ..] => {
-                    (number(at + 1, 3, 8).ok_or("write \\ with three octal digits")?, 4)
+                    let len = octets[at + 1..]
+                        .iter()
+                        .take(3)
+                        .take_while(|digit| (b'0'..=b'7').contains(digit))
+                        .count();
+                    (number(at + 1, len, 8).unwrap_or(0), 1 + len)
                 }
                 [b'\\', letter, ..] => (
                     b"trnb".iter().position(|known| *known == letter).map_or(letter, |at| b"\t\r\n\x08"[at]),

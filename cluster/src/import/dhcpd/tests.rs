@@ -113,3 +113,41 @@ fn no_part_of_a_file_causes_a_panic() {
     assert!(converted("include \"dhcpd6.conf\";", None).is_err_and(|why| why.contains("circle")));
     assert!(converted(&format!("if {} {{}}", "(".repeat(10_000)), None).is_ok());
 }
+
+#[test]
+fn a_host_has_the_parameters_of_the_subnet_in_which_its_address_lies() {
+    let text = "host h { hardware ethernet 2:0:0:0:0:1; fixed-address6 2001:db8:2::9; }
+        shared-network n {
+            subnet6 2001:db8:1::/64 { default-lease-time 500; range6 2001:db8:1::/112; }
+            subnet6 2001:db8:2::/64 { default-lease-time 600; option dhcp6.name-servers ::2; }
+        }";
+    let host = network(&converted(text, None).unwrap()).hosts.remove(0);
+    assert_eq!((host.valid_lifetime_secs, host.options.unwrap().options[0].code), (600, 23));
+}
+
+#[test]
+fn what_files_for_network_boot_have_is_taken() {
+    let text = r#"option dhcp6.vendor-class code 16 = { integer 32, integer 16, string };
+        subnet6 2001:db8::/32 {
+            range6 2001:db8::/112;
+            prefix6 2001:db8:100:: 2001:db8:2ff:: /56;
+            option dhcp6.vendor-opts 00:00:09:bf:
+                00:01:00:01:48;
+            if exists user-class { option dhcp6.bootfile-url "a\0"; }
+            elsif option dhcp6.user-class ~= "HTTP" { option dhcp6.vendor-class 0 10 "HTTPClient"; }
+        }"#;
+    let network = network(&converted(text, None).unwrap());
+    let [class] = &network.classes[..] else { panic!("{:?}", network.classes) };
+    let sent = &class.options.as_ref().unwrap().options[0];
+    assert_eq!((sent.code, sent.forced, class.test.contains(r"[^\x00]*(?:HTTP)")), (16, true, true));
+    assert_eq!(network.links[0].options.as_ref().unwrap().options[0].code, 17);
+}
+
+#[test]
+fn a_group_around_a_subnet_and_a_host_does_not_go_before_the_subnet() {
+    let text = r#"group { option dhcp6.bootfile-url "group:";
+        subnet6 2001:db8::/64 { default-lease-time 0700; option dhcp6.bootfile-url "subnet:"; range6 2001:db8::/112; }
+        host h { hardware ethernet 2:0:0:0:0:1; fixed-prefix6 2001:db8:400::/56; } }"#;
+    let host = network(&converted(text, None).unwrap()).hosts.remove(0);
+    assert_eq!((host.valid_lifetime_secs, host.options), (0o700, None));
+}

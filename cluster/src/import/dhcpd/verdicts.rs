@@ -47,6 +47,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ("use-eui-64 persist-eui-64-leases", "addresses are chosen by a keyed hash of the client, or in order"),
     ("release-on-roam", "a lease on the link that a client has left runs out"),
     ("dhcpv6-set-tee-times", "clients are always told T1 and T2"),
+    ("class", "only classes at the top of the file are converted: move it there"),
     ("switch", "write a class for each case"),
     (
         "if elsif else",

@@ -42,7 +42,11 @@ impl Dialect {
     pub(super) fn address(self, table: &str) -> String {
         match self {
             Self::PostgreSql => "host(address::inet)".to_owned(),
-            Self::MySql => format!("IF({}, INET6_NTOA(address), address)", has_binary_address(table)),
+            // The two may differ in their collations.
+            Self::MySql => format!(
+                "IF({}, CONVERT(INET6_NTOA(address) USING ascii), CONVERT(address USING ascii))",
+                has_binary_address(table)
+            ),
         }
     }
 }
@@ -91,7 +95,13 @@ impl<'k> Database<'k> {
                 ("PGPASSWORD", &[], tls)
             }
             Dialect::MySql => {
-                command.args(["-BN", "--connect-timeout=10", "-e", query]);
+                // A password in ~/.my.cnf would go before that of Kea's file.
+                command.args(value("password").map(|_| "--no-defaults")).args([
+                    "-BN",
+                    "--connect-timeout=10",
+                    "-e",
+                    query,
+                ]);
                 let options = &[
                     ("host", "host"),
                     ("port", "port"),

@@ -12,8 +12,8 @@ use crate::import::values;
 
 const DATA_FOLDER: &str = "/var/lib/kea";
 const SERVER_ID: &str = "kea-dhcp6-serverid";
-/// The columns that are read. Files of Kea 1.0 lack the last one.
-const COLUMNS: [&str; 9] = [
+/// The columns that are read. Files of Kea 1.0 lack the last two.
+const COLUMNS: [&str; 10] = [
     "address",
     "duid",
     "valid_lifetime",
@@ -23,6 +23,7 @@ const COLUMNS: [&str; 9] = [
     "iaid",
     "prefix_len",
     "state",
+    "hwaddr",
 ];
 
 /// Reads the leases from where a configuration has them.
@@ -41,7 +42,7 @@ pub(in crate::import) fn of_configuration(file: &Path, found: &mut Found) -> Res
         }
         None => {
             let file = folder.join(place.and_then(|place| place.text("name")).unwrap_or("kea-leases6.csv"));
-            of_file(&file, &read_text(&file)?, found)?;
+            of_file(&file, &text_of(&file)?, found)?;
         }
     }
     // A DUID that the configuration has need not be that of a file.
@@ -51,6 +52,20 @@ pub(in crate::import) fn of_configuration(file: &Path, found: &mut Found) -> Res
 
 fn server_id(folder: &Path) -> Option<Vec<u8>> {
     values::binary(&read_text(&folder.join(SERVER_ID)).ok()?)
+}
+
+/// The text of a file. As for Kea, it may be missing if it has companions.
+pub(in crate::import) fn text_of(file: &Path) -> Result<String, String> {
+    if file.exists()
+        || !["1", "2", "completed"].iter().any(|end| Path::new(&format!("{}.{end}", file.display())).exists())
+    {
+        return read_text(file);
+    }
+    crate::output::tell(format_args!(
+        "warning: only companions of {} are there. If Kea has the file itself, that has the newest leases",
+        file.display()
+    ));
+    Ok(String::new())
 }
 
 /// Reads a file and those that kea-lfc has made of it, in Kea's order. Later rows replace earlier ones.
@@ -63,7 +78,7 @@ pub(in crate::import) fn of_file(file: &Path, text: &str, found: &mut Found) -> 
         of_csv(&path, &read_text(&path)?, found)?;
     }
     found.server_duid = file.parent().and_then(server_id);
-    of_csv(file, text, found)
+    if file.exists() { of_csv(file, text, found) } else { Ok(()) }
 }
 
 /// Kea quotes nothing and escapes its commas, and a client's name may begin with a quotation mark. So a row is one line.
@@ -86,7 +101,7 @@ fn of_csv(file: &Path, text: &str, found: &mut Found) -> Result<(), String> {
     let separator = header.chars().find(|c| ",;\t|".contains(*c)).unwrap_or(',');
     let titles = cells(header, separator);
     let places = COLUMNS.map(|column| titles.iter().position(|title| title.eq_ignore_ascii_case(column)));
-    if let Some(at) = places[..COLUMNS.len() - 1].iter().position(Option::is_none) {
+    if let Some(at) = places[..COLUMNS.len() - 2].iter().position(Option::is_none) {
         return Err(format!(
             "{}: has no column `{}`: name kea-leases6.csv, dhcpd6.leases or kea-dhcp6.conf",
             file.display(),
@@ -108,9 +123,7 @@ fn of_database(database: &Database<'_>, found: &mut Found) -> Result<(), String>
         "floor(extract(epoch FROM expire))::bigint"
     };
     let rows = database.ask(&format!(
-        "SELECT {}, {}, valid_lifetime, {expire}, pref_lifetime, lease_type, iaid, prefix_len, state FROM lease6",
-        sql.address("lease6"),
-        sql.hex("duid")
+        "SELECT {}, {}, valid_lifetime, {expire}, pref_lifetime, lease_type, iaid, prefix_len, state, {} FROM lease6", sql.address("lease6"), sql.hex("duid"), sql.hex("hwaddr")
     ))?;
     found.begin(format!("{}, row", database.name()));
     for (number, row) in (1..).zip(rows.lines()) {
@@ -155,6 +168,7 @@ fn lease(cells: [&str; COLUMNS.len()]) -> Result<Lease, String> {
         prefix: Prefix::new(address.to_bits(), length).map_err(|_| wrong(7))?,
         kind,
         duid: values::binary(cells[1]).ok_or_else(|| wrong(1))?,
+        hardware_address: values::binary(cells[9]).filter(|octets| octets.len() == 6).unwrap_or_default(),
         iaid: word(6)?,
         preferred_secs: word(4)?,
         valid_secs,

@@ -14,9 +14,6 @@ use super::pools::delegated_in;
 use crate::import::draft::Table;
 use crate::import::values;
 
-const DELEGATED: &str = "the link has it without the prefixes that are delegated. A relay whose link-address lies in these \
-    gets no answer until you write a `select` for it";
-
 pub(super) struct Subnet<'k> {
     /// The subnet, its shared network if it has one, and the server.
     pub(super) scopes: Vec<&'k Node>,
@@ -59,19 +56,11 @@ impl<'k> Subnet<'k> {
 
     /// Its prefix without what is delegated, which Kea allows inside it. Here that would be on the link and behind a router.
     fn on_link(&self, delegated: &BTreeSet<Prefix>) -> Vec<String> {
-        let (mut left, mut parts) = (vec![self.prefix], Vec::new());
-        while let Some(part) = left.pop() {
-            let inside = delegated.range(part..=Prefix::address(part.last_bits())).next();
-            match inside.filter(|inside| part.contains(**inside)) {
-                None => parts.push(part.to_string()),
-                Some(inside) if *inside == part => self.scopes[0].change_key("subnet", DELEGATED),
-                Some(_) => {
-                    let half = |bits| Prefix::containing(bits, u32::from(part.len_bits()) + 1).ok();
-                    left.extend([part.last_bits(), part.bits()].into_iter().filter_map(half));
-                }
-            }
+        let parts = values::without(self.prefix, delegated);
+        if parts != [self.prefix] {
+            self.scopes[0].change_key("subnet", values::DELEGATED);
         }
-        parts
+        parts.iter().map(Prefix::to_string).collect()
     }
 
     pub(super) fn name(&self) -> String {

@@ -86,14 +86,14 @@ fn push(host: &mut Value, key: &str, item: Value) {
 fn read(database: &Database<'_>) -> Result<BTreeMap<usize, (u32, Value)>, String> {
     let sql = database.dialect;
     let flag = |column| format!("CASE WHEN {column} THEN 1 ELSE 0 END");
-    // Kea has `cancelled` since 2.4.
-    let has_cancelled = !database
-        .ask(&format!(
-            "SELECT 1 FROM information_schema.columns WHERE table_name = 'dhcp6_options' AND column_name = 'cancelled' \
-             AND table_schema = {}",
-            if sql == Dialect::MySql { "DATABASE()" } else { "current_schema()" }
-        ))?
-        .is_empty();
+    // Later releases of Kea have more columns.
+    let schema = if sql == Dialect::MySql { "DATABASE()" } else { "current_schema()" };
+    let if_there = |table: &str, column: &str, selected: String| -> Result<String, String> {
+        let found = database.ask(&format!(
+            "SELECT 1 FROM information_schema.columns WHERE table_name = '{table}' AND column_name = '{column}' AND table_schema = {schema}"
+        ))?;
+        Ok(if found.is_empty() { "''".to_owned() } else { selected })
+    };
     let of_hosts = database.ask(&format!(
         "SELECT host_id, dhcp6_subnet_id, dhcp_identifier_type, {}, {}, {} FROM hosts WHERE dhcp6_subnet_id IS NOT NULL",
         sql.hex("dhcp_identifier"),
@@ -101,16 +101,18 @@ fn read(database: &Database<'_>) -> Result<BTreeMap<usize, (u32, Value)>, String
         sql.hex_of_text("dhcp6_client_classes"),
     ))?;
     let reserved = database.ask(&format!(
-        "SELECT host_id, {}, prefix_len, type FROM ipv6_reservations ORDER BY reservation_id",
-        sql.address("ipv6_reservations")
+        "SELECT host_id, {}, prefix_len, type, {} FROM ipv6_reservations ORDER BY reservation_id",
+        sql.address("ipv6_reservations"),
+        if_there("ipv6_reservations", "excluded_prefix_len", flag("excluded_prefix_len > 0"))?
     ))?;
     let options = database.ask(&format!(
-        "SELECT host_id, code, {}, {}, {}, {}, {} FROM dhcp6_options WHERE host_id IS NOT NULL ORDER BY option_id",
+        "SELECT host_id, code, {}, {}, {}, {}, {}, {} FROM dhcp6_options WHERE host_id IS NOT NULL ORDER BY option_id",
         sql.hex("value"),
         sql.hex_of_text("formatted_value"),
         sql.hex_of_text("space"),
         flag("persistent"),
-        if has_cancelled { flag("cancelled") } else { "0".to_owned() },
+        if_there("dhcp6_options", "cancelled", flag("cancelled"))?,
+if_there("dhcp6_options", "client_classes", sql.hex_of_text("client_classes"))?,
     ))?;
     let mut hosts = BTreeMap::new();
     for row in of_hosts.lines() {
@@ -130,13 +132,19 @@ fn read(database: &Database<'_>) -> Result<BTreeMap<usize, (u32, Value)>, String
         let cells: Vec<&str> = row.split('\t').collect();
         let Some((_, host)) = cells[0].parse().ok().and_then(|id| hosts.get_mut(&id)) else { continue };
         match cells[1..] {
-            [address, length, "2"] => push(host, "prefixes", format!("{address}/{length}").into()),
-            [address, _, _] => push(host, "ip-addresses", address.into()),
-            [code, octets, words, space, always, never] => {
+            [address, length, "2", excludes] => {
+                push(host, "prefixes", format!("{address}/{length}").into());
+                if excludes == "1" {
+                    push(host, "excluded-prefixes", address.into());
+                }
+            }
+            [address, _, _, _] => push(host, "ip-addresses", address.into()),
+            [code, octets, words, space, always, never, classes] => {
                 let data = if words.is_empty() { octets.to_owned() } else { text(words) };
                 let option = json!({
                     "code": code.parse::<u32>().unwrap_or(0), "space": text(space), "csv-format": !words.is_empty(),
                     "data": data, "always-send": always == "1", "never-send": never == "1",
+                    "client-classes": serde_json::from_str::<Value>(&text(classes)).unwrap_or(json!([])),
                 });
                 push(host, "option-data", option);
             }

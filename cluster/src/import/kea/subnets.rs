@@ -11,13 +11,13 @@ use super::pools::delegated_in;
 use super::{json, server_of};
 use crate::import::values;
 
-/// Each subnet with its number. Up to 2.4, Kea counts those that have none from 1.
+/// Each subnet with its number. Up to 2.4, Kea counts those that have none from 1, shared networks first.
 pub(super) fn numbered(server: &Node) -> Vec<(u32, &Node)> {
     let shared = server.list("shared-networks").iter().flat_map(|network| network.list("subnet6"));
     let mut counted = 1..;
     let number =
         |subnet: &Node| subnet.number("id").filter(|id| *id > 0).or_else(|| counted.next()).unwrap_or(0);
-    let all: Vec<&Node> = server.list("subnet6").iter().chain(shared).collect();
+    let all: Vec<&Node> = shared.chain(server.list("subnet6")).collect();
     all.iter().copied().map(number).zip(all.iter().copied()).collect()
 }
 

@@ -30,6 +30,8 @@ pub(in crate::import) struct Lease {
     pub(in crate::import) prefix: Prefix,
     pub(in crate::import) kind: IaKind,
     pub(in crate::import) duid: Vec<u8>,
+    /// Empty if it is not known.
+    pub(in crate::import) hardware_address: Vec<u8>,
     pub(in crate::import) iaid: u32,
     pub(in crate::import) preferred_secs: u32,
     pub(in crate::import) valid_secs: u32,
@@ -63,7 +65,8 @@ pub(in crate::import) fn read_text(path: &Path) -> Result<String, String> {
 impl Found {
     /// Reads a file of any of the three kinds, which its first line tells apart.
     pub(super) fn read(file: &Path) -> Result<Self, String> {
-        let (text, mut found) = (read_text(file)?, Self::default());
+        let text = kea::leases::text_of(file)?;
+        let mut found = Self::default();
         let first = text.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with('#'));
         match first {
             Some(line) if line.starts_with(['{', '[', '/', '<']) => {
@@ -82,6 +85,14 @@ impl Found {
         self.sources.push(source);
     }
 
+    /// Whether an address is leased to another IA than that of this lease.
+    pub(in crate::import) fn is_anothers(&self, lease: &Lease) -> bool {
+        let known = self.leases.get(&lease.prefix.bits()).map(|(_, known)| known);
+        known.is_some_and(|known| {
+            known.state != State::Ended && (&known.duid, known.iaid) != (&lease.duid, lease.iaid)
+        })
+    }
+
     /// Adds a lease in place of what its address had before, or why a line has none.
     pub(in crate::import) fn add(&mut self, line: usize, lease: Result<Lease, String>) {
         let place = (self.sources.len() - 1, line);
@@ -93,17 +104,18 @@ impl Found {
 }
 
 impl Lease {
-    /// The lease as the store takes it, or the state for which it is not sent.
-    pub(super) fn at(&self, now_unix: i64) -> Result<v1::ImportedLease, State> {
+    /// The lease as the store takes it. `None` if it has run out, or there is no such lease here.
+    pub(super) fn at(&self, now_unix: i64) -> Option<v1::ImportedLease> {
         let declined = self.state == State::Declined;
-        if self.ends_unix <= now_unix {
-            return Err(State::Ended);
-        } else if self.state != State::Active && !declined {
-            return Err(self.state);
-        }
-        let finite =
-            u32::try_from(self.ends_unix.saturating_sub(now_unix)).unwrap_or(u32::MAX).min(u32::MAX - 1);
-        Ok(v1::ImportedLease {
+        let left_secs = match self.state {
+            State::Ended => 0,
+            // What an earlier import brought of it runs out by itself, and may be newer.
+            _ if self.ends_unix <= now_unix => return None,
+            State::NotLeased => return None,
+            _ if self.ends_unix == i64::MAX => u32::MAX,
+            _ => u32::try_from(self.ends_unix - now_unix).unwrap_or(u32::MAX).min(u32::MAX - 1),
+        };
+        Some(v1::ImportedLease {
             prefix: Some(self.prefix.into()),
             kind: v1::IaKind::from(self.kind).into(),
             // One octet too many is enough to have it refused.
@@ -112,10 +124,11 @@ impl Lease {
             } else {
                 self.duid.iter().copied().take(131).collect()
             },
+            hardware_address: self.hardware_address.clone(),
             iaid: self.iaid,
             preferred_lifetime_secs: self.preferred_secs,
             valid_lifetime_secs: self.valid_secs,
-            left_secs: if self.ends_unix == i64::MAX { u32::MAX } else { finite },
+            left_secs,
             declined,
         })
     }

@@ -48,7 +48,9 @@ struct Summary {
     taken: u64,
     known: u64,
     fixed: u64,
+    perhaps_fixed: u64,
     ended: u64,
+    withdrawn: u64,
     not_leased: u64,
     refused: Vec<Refusal>,
 }
@@ -110,12 +112,12 @@ async fn send(arguments: &Arguments, access: &StoreAccess, found: &Found) -> Res
             && let Some(origin @ (_, lease)) = all.next()
         {
             match lease.at(now) {
-                Ok(lease) => {
+                Some(lease) => {
                     leases.push(lease);
                     origins.push(origin);
                 }
-                Err(State::NotLeased) => summary.not_leased += 1,
-                Err(_) => summary.ended += 1,
+                None if lease.state == State::NotLeased => summary.not_leased += 1,
+                None => summary.ended += 1,
             }
         }
         let request = v1::ImportLeasesRequest { leases, replace, dry_run };
@@ -128,6 +130,9 @@ async fn send(arguments: &Arguments, access: &StoreAccess, found: &Found) -> Res
                 ImportChange::Taken => summary.taken += 1,
                 ImportChange::Known => summary.known += 1,
                 ImportChange::Fixed => summary.fixed += 1,
+                ImportChange::PerhapsFixed => summary.perhaps_fixed += 1,
+                ImportChange::Ended => summary.withdrawn += 1,
+                ImportChange::Over => summary.ended += 1,
                 ImportChange::Refused | ImportChange::Unspecified => {
                     let lease = Some(lease.prefix.to_string());
                     summary.refused.push(Refusal { place: place(*at), lease, reason: result.refusal });
@@ -145,7 +150,12 @@ impl Summary {
         let others = [
             (self.known, "in the store already"),
             (self.fixed, "kept by their hosts"),
+            (
+                self.perhaps_fixed,
+                "reserved for hosts of which only a relay can tell whether they are their clients",
+            ),
             (self.ended, "over"),
+            (self.withdrawn, "ended since an earlier import"),
             (self.not_leased, "temporary or registered, and left out"),
             (self.refused.len() as u64, "refused"),
         ];

@@ -14,7 +14,7 @@ fn read(files: &[(&str, &[u8])]) -> Result<Found, String> {
 /// What the store is sent at the moment 1000.
 fn sent(found: &Found) -> Vec<String> {
     let line = |(_, lease): &(Place, Lease)| {
-        let sent = lease.at(1000).ok()?;
+        let sent = lease.at(1000).filter(|sent| sent.left_secs > 0)?;
         let declined = if sent.declined { " declined" } else { "" };
         Some(format!(
             "{} {} {} {}{declined}",
@@ -83,6 +83,7 @@ ia-pd 02:01:00:00:00:03:09 {
     on expiry { log("x"); } }
 }
 ia-na "\002\001\000\000\000\003#" { iaaddr ::2 { binding state released; preferred-life 1; max-life 1; ends never; } }
+ia-na 02:01:00:00:00:03:08 { iaaddr ::1 { binding state released; preferred-life 1; max-life 1; ends never; } }
 ia-na "\002\001\000\000\000\003\005" { iaaddr ::3 { binding sta"#;
     let found = read(&[("dhcpd6.leases", text.as_bytes())]).unwrap();
     assert_eq!(sent(&found), ["::1 000323 258 200", "2001:db8::/56 000309 258 100"]);

@@ -128,14 +128,17 @@ impl Leases {
     ) -> Option<Given> {
         let (at, pool, promise) = self.extension(now, ia, prefix, lifetimes)?;
         let is_same = |record: &&Record| record.is_told() && (extra.is_none() || record.extra() == extra);
-        let until = self.records.get(at).filter(is_same)?.known().valid_until;
+        // The store acknowledges a promise beyond its end. It must hear of an imported lease, which has had none.
+        let known = self.records.get(at).filter(is_same)?.known();
+        let until = Some(known.valid_until).filter(|until| *until < known.acked_until)?;
         let valid = Lifetime::from_span_floor(until.saturating_since(self.cluster_time_at_most(now)?));
         let whole = promise.valid.finite_secs()?;
         let age = whole.checked_sub(valid.finite_secs()?)?;
         let is_young =
             u64::from(age) * 1000 < u64::from(whole) * u64::from(self.network.pool(pool)?.cache_permille);
-        let preferred =
-            promise.preferred.finite_secs()?.checked_sub(age).filter(|secs| is_young && *secs > 0)?;
+        // T1 is a part of what is left. So a client would renew ever faster if that came near 0.
+        let wanted = promise.preferred.finite_secs()?;
+        let preferred = wanted.checked_sub(age).filter(|secs| is_young && *secs > wanted / 4)?;
         Some(Given { prefix, preferred: Lifetime::from_wire(preferred), valid, timers: promise.timers })
     }
 

@@ -134,6 +134,27 @@ impl Machine {
         Some(record)
     }
 
+    /// Records the fixed lease that another server gave, so that the reservation does not end before it.
+    pub(in crate::machine) fn take_imported_fixed(&mut self, mut lease: Lease, out: &mut Applied) {
+        let Some(mut record) = self.reservations.get(&lease.prefix).cloned() else { return };
+        let old = record.shared.lease.clone().filter(|old| old.state == LeaseState::Active);
+        match old.as_deref() {
+            Some(old) if old.valid_until >= lease.valid_until => return,
+            Some(old) => {
+                lease =
+                    Lease { valid_until: lease.valid_until, valid: lease.valid.max(old.valid), ..old.clone() }
+            }
+            None => lease.born = record.shared.since,
+        }
+        if record.is_port() && record.shared.access == Access::Open {
+            record.allow(Access::Only(lease.binding.duid.clone()), self.applied);
+        }
+        record.given_since = record.given_since.or(Some(self.applied));
+        self.list_lease(old, &lease);
+        record.shared_mut().lease = Some(Arc::new(lease));
+        self.reservations.put(record, out);
+    }
+
     /// An operator says that nobody has a fixed lease of this address, whatever sessions that are gone may have
     /// promised. Returns whether that changes anything.
     pub(in crate::machine) fn end_fixed_by_order(&mut self, prefix: Prefix, out: &mut Applied) -> bool {

@@ -4,14 +4,16 @@
 //! meanwhile, two servers have given it away, and its update shows the conflict (R8).
 
 use crate::machine::Machine;
-use crate::machine::network::PoolState;
+
 use crate::machine::outcome::{Applied, Audience, Outcome};
 use leasehold_proto::convert::{self, ConvertError};
+use leasehold_proto::host::{Access, HostKey};
 use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::pool::Pool;
 use leasehold_proto::session::StoreEvent;
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::v1::{self, ImportChange};
-use leasehold_proto::words::{BindingKey, Duid, Epoch, IaKind, Iaid, LogIndex, Prefix};
+use leasehold_proto::words::{BindingKey, Duid, Epoch, IaKind, Iaid, LogIndex, PoolId, Prefix, UpdateSeq};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,16 +22,33 @@ const SAME_END: Duration = Duration::from_secs(5);
 
 enum Import {
     Record(Lease),
+    /// And whether its client is the host for certain.
+    Fixed(Lease, bool),
     Nothing(ImportChange),
 }
 
 fn result(judged: &Result<Import, String>) -> v1::ImportResult {
     let (change, refusal) = match judged {
+        Ok(Import::Record(Lease { state: LeaseState::Expired, .. })) => (ImportChange::Ended, String::new()),
         Ok(Import::Record(_)) => (ImportChange::Taken, String::new()),
+        Ok(Import::Fixed(_, true)) => (ImportChange::Fixed, String::new()),
+        Ok(Import::Fixed(_, false)) => (ImportChange::PerhapsFixed, String::new()),
         Ok(Import::Nothing(change)) => (*change, String::new()),
         Err(why) => (ImportChange::Refused, why.clone()),
     };
     v1::ImportResult { change: change.into(), refusal }
+}
+
+/// Whether an earlier import brought a lease, and no frontend has told of it since.
+fn is_of_import(lease: &Lease) -> bool {
+    lease.epoch.is_none() && lease.others_version == LogIndex(0) && lease.born > LogIndex(0)
+}
+
+/// Whether a client with this hardware address is the host. `None` if that depends on more.
+fn fits_hardware(key: &HostKey, address: &[u8]) -> Option<bool> {
+    let [_, port @ .., link_layer, _] = key.fields();
+    let is_same = link_layer.get(2..).filter(|_| !address.is_empty())? == address;
+    (!is_same || port.iter().all(|field| field.is_empty())).then_some(is_same)
 }
 
 fn read(raw: &v1::ImportedLease) -> Result<(Prefix, IaKind, Duid), ConvertError> {
@@ -46,8 +65,20 @@ impl Machine {
         let one = |raw| {
             let judged = self.judge_import(raw, import.replace);
             let result = result(&judged);
-            if let Ok(Import::Record(lease)) = judged {
-                self.take_imported(lease, out);
+            match judged {
+                Ok(Import::Record(lease)) => self.take_imported(lease, out),
+                Ok(Import::Fixed(lease, _)) => {
+                    let is_stale = |old: &&Arc<Lease>| {
+                        old.binding.duid != lease.binding.duid && (import.replace || is_of_import(old))
+                    };
+                    if let Some(ended) =
+                        self.leases.get(&lease.prefix).filter(is_stale).and_then(|old| self.ended(old))
+                    {
+                        self.take_imported(ended, out);
+                    }
+                    self.take_imported_fixed(lease, out);
+                }
+                Ok(Import::Nothing(_)) | Err(_) => {}
             }
             result
         };
@@ -72,41 +103,72 @@ impl Machine {
             let ended = Lease { state: LeaseState::PendingFree, epoch: Epoch::NONE, ..Lease::clone(&old) };
             self.list_lease(Some(old), &ended);
         }
-        self.wait_for_imported(lease.prefix, out);
+        if lease.state != LeaseState::Expired {
+            self.wait_for_imported(lease.prefix, out);
+        }
         self.end_registrations_in(&lease, out);
         self.put_lease(lease);
     }
 
+    /// The record with which a lease ends now. It becomes free by R2, so a promise that is not told yet still counts.
+    fn ended(&self, old: &Lease) -> Option<Lease> {
+        let mut ended = Lease { state: LeaseState::Expired, state_since: self.time, ..old.clone() };
+        self.stamp(&mut ended, Epoch::NONE);
+        matches!(old.state, LeaseState::Active | LeaseState::Abandoned).then_some(ended)
+    }
+
+    fn judge_end(&self, raw: &v1::ImportedLease) -> Import {
+        let prefix = raw.prefix.as_ref().and_then(|prefix| convert::prefix(prefix).ok());
+        // Other servers keep no client for a declined address.
+        let is_nobodys = |duid: &[u8]| duid.iter().all(|octet| *octet == 0);
+        let is_it = |old: &&Arc<Lease>| {
+            let duid = old.binding.duid.as_bytes();
+            is_of_import(old) && (duid == raw.duid || is_nobodys(duid) && is_nobodys(&raw.duid))
+        };
+        let old = prefix.and_then(|prefix| self.leases.get(&prefix)).filter(is_it);
+        old.and_then(|old| self.ended(old)).map_or(Import::Nothing(ImportChange::Over), Import::Record)
+    }
+
+    /// Whether no frontend can have made a promise that the store does not know.
+    fn knows_all_promises(&self) -> bool {
+        self.sessions.values().all(|session| session.closed || session.applied_sequence == UpdateSeq(0))
+    }
+
     fn judge_import(&self, raw: &v1::ImportedLease, replace: bool) -> Result<Import, String> {
+        if raw.left_secs == 0 {
+            return Ok(self.judge_end(raw));
+        }
         let (prefix, kind, duid) = read(raw).map_err(|error| error.to_string())?;
         let network = self.network.as_ref().filter(|_| self.cluster.is_some());
         let network = network.ok_or("there is no network yet: apply one first")?;
         let mut pools = network.pools_at(prefix).filter_map(|pool| self.pools.get(&pool.id));
         let home = pools.find(|state| state.pool.kind == kind && state.offers(prefix));
+        let binding = |link| BindingKey { link, duid: duid.clone(), kind, iaid: Iaid(raw.iaid) };
         if let Some(reserved) = self.reservations_at(prefix).next() {
             let key = reserved.host.as_ref().filter(|_| reserved.prefix == prefix && !raw.declined);
-            let is_its = key.map_or(Some(false), |key| key.fits(&duid));
             let given = self.reservations_at(prefix).find_map(|reserved| reserved.lease.as_ref());
             // If the DUID does not tell whether it is the host's, the reservation waits for the lease of the pool. The host
             // is served meanwhile if the lease is its own.
-            match (is_its, given) {
-                (Some(true), _) => return Ok(Import::Nothing(ImportChange::Fixed)),
-                (None, _) if given.map_or(home.is_none(), |given| given.binding.duid == duid) => {
-                    return Ok(Import::Nothing(ImportChange::Fixed));
-                }
-                (_, None) if home.is_some() => {}
-                _ => {
-                    return Err(
-                        "it is reserved for another client: take it from that host until this lease is over"
-                            .to_owned(),
-                    );
-                }
+            let is_its = key.map_or(Some(false), |key| {
+                key.fits(&duid).or_else(|| fits_hardware(key, &raw.hardware_address))
+            });
+            let is_certain = is_its.is_some();
+            let is_its = is_its.unwrap_or(given.map_or(home.is_none(), |given| given.binding.duid == duid));
+            if let Some(link) = key.and_then(|key| network.link_named(key.link())).filter(|_| is_its) {
+                return Ok(Import::Fixed(self.imported(raw, prefix, binding(link.id), None), is_certain));
+            } else if home.is_none() || given.is_some() {
+                return Err(
+                    "it is reserved for another client: take it from that host until this lease is over"
+                        .to_owned(),
+                );
+            } else if reserved.access != Access::Nobody && !replace && !self.knows_all_promises() {
+                return Err("a frontend may have given it to its host: stop the frontends, or use --replace"
+                    .to_owned());
             }
         }
-        let home =
-            home.ok_or("no pool has it: add one with `renew_only`, or its client gets another lease")?;
-        let binding = BindingKey { link: home.pool.link, duid, kind, iaid: Iaid(raw.iaid) };
-        let lease = self.imported(raw, prefix, binding, home);
+        let home = home
+            .ok_or("no pool and no host has it: import the hosts first, or add a pool with `renew_only`")?;
+        let lease = self.imported(raw, prefix, binding(home.pool.link), Some(&home.pool));
         // Records do not overlap, so only the last one that begins before the end can be in the way.
         let last = self.leases.range(..=Prefix::address(prefix.last_bits())).next_back();
         let Some((_, old)) = last.filter(|(other, _)| other.overlaps(prefix)) else {
@@ -118,12 +180,14 @@ impl Machine {
             );
         }
         let is_same = (&old.binding, old.state) == (&lease.binding, lease.state);
-        if is_same && lease.valid_until <= old.valid_until + SAME_END {
+        let is_declined = raw.declined && old.state == LeaseState::Abandoned;
+        if is_declined || is_same && lease.valid_until <= old.valid_until + SAME_END {
             return Ok(Import::Nothing(ImportChange::Known));
         }
         if old.binding == lease.binding
+            && !raw.declined
             && old.state != LeaseState::Free
-            && (replace || old.state != LeaseState::Abandoned)
+            && (replace || matches!(old.state, LeaseState::Active | LeaseState::Expired))
         {
             // It is the same holding, so its times are never lowered (R2).
             let (valid_until, valid) = (lease.valid_until.max(old.valid_until), lease.valid.max(old.valid));
@@ -135,10 +199,15 @@ impl Machine {
             self.stamp(&mut merged, Epoch::NONE);
             return Ok(Import::Record(merged));
         }
-        // What an earlier import brought, and no frontend has touched, is out of date by now.
-        let is_of_import = old.epoch.is_none() && old.others_version == LogIndex(0) && old.born > LogIndex(0);
-        if matches!(old.state, LeaseState::Active | LeaseState::Abandoned) && !is_of_import && !replace {
-            return Err("a frontend has given it to another client, or it was declined: see `admin lease`, and --replace".to_owned());
+        // A frontend that is cut off may have extended a lease that has ended and is not free (R2).
+        let is_later =
+            lease.valid_until >= old.valid_until || raw.declined || old.state != LeaseState::Active;
+        let is_outdated = is_of_import(old) && is_later && self.knows_all_promises();
+        if old.state != LeaseState::Free && !is_outdated && !replace {
+            return Err(
+                "the store has it for another client, or as ended here: if the file is newer, use --replace"
+                    .to_owned(),
+            );
         }
         Ok(Import::Record(lease))
     }
@@ -148,14 +217,18 @@ impl Machine {
         raw: &v1::ImportedLease,
         prefix: Prefix,
         binding: BindingKey,
-        home: &PoolState,
+        pool: Option<&Pool>,
     ) -> Lease {
-        let left = Lifetime::from_wire(raw.left_secs);
-        let valid = Lifetime::from_wire(raw.valid_lifetime_secs).max(left);
+        // dhcpd keeps a declined address without an end.
+        let most = pool
+            .filter(|_| raw.declined)
+            .map_or(Lifetime::INFINITE, |pool| Lifetime::from_span_floor(pool.decline_quarantine));
+        let left = Lifetime::from_wire(raw.left_secs).min(most);
+        let valid = Lifetime::from_wire(raw.valid_lifetime_secs).min(most).max(left);
         let age_ms = u64::from(valid.to_wire() - left.to_wire()) * 1000;
         Lease {
             prefix,
-            pool: home.pool.id,
+            pool: pool.map_or(PoolId(0), |pool| pool.id),
             binding,
             state: if raw.declined { LeaseState::Abandoned } else { LeaseState::Active },
             state_since: self.time,
@@ -163,7 +236,8 @@ impl Machine {
             preferred: Lifetime::from_wire(raw.preferred_lifetime_secs).min(valid),
             valid,
             // One late `acked_until` would delay the moment at which any crashed session is dead for certain.
-            acked_until: self.time.after_lifetime(left.min(home.pool.valid)),
+            acked_until: pool
+                .map_or(ClusterTime::ZERO, |pool| self.time.after_lifetime(left.min(pool.valid))),
             client_last_contact: ClusterTime::from_millis(self.time.as_millis().saturating_sub(age_ms)),
             epoch: Epoch::NONE,
             version: self.applied,

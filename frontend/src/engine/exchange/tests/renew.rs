@@ -253,3 +253,15 @@ fn an_early_renew_gets_what_is_left_and_the_store_hears_nothing() {
         "it may have released the lease at the partner"
     );
 }
+
+#[test]
+fn a_lease_is_extended_long_before_nothing_of_it_is_preferred() {
+    let mut wire = network();
+    let pool = &mut wire.pools[0];
+    (pool.cache_permille, pool.mclt_secs, pool.preferred_lifetime_secs) = (Some(250), 4000, 40);
+    let mut lab = Lab::with("fe-a", wire);
+    let held = lab.send(Msg::request().na(1, &[])).unwrap().na().one().to_string();
+    lab.commit();
+    lab.wait(35_000);
+    assert_eq!(lab.send(Msg::renew().na(1, &[&held])).unwrap().na().lifetimes_of(&held), Some((40, 4000)));
+}
