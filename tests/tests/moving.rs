@@ -29,7 +29,7 @@ fn shadow(lab: &Lab, old: &OldServer<'_>) -> Result<Vec<String>> {
     let words = [binary().into_os_string(), "shadow".into(), file.into(), "--interface=eth0".into()];
     let mut shadow = lab.spawn(Node::Frontend(Side::A), &words)?;
     shadow.wait_output("Listening", Duration::from_secs(30))?;
-    clients::perfdhcp(lab, client_count())?.wait_exit(Duration::from_secs(1200))?;
+    clients::perfdhcp(lab, client_count(), old.per_second)?;
     let clients = Clients::learn(lab, client_count().min(1000))?;
     clients.keep(lab, RENEW, old.kind)?;
     clients.keep(lab, REBIND, old.kind)?;

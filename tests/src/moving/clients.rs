@@ -12,7 +12,7 @@ use leasehold_frontend::codec::wire::msg;
 pub use leasehold_frontend::codec::wire::msg::{REBIND, RENEW};
 
 use crate::debian;
-use crate::netns::{Lab, Node, Proc, Side};
+use crate::netns::{Lab, Node, Side};
 
 /// The DUID of the first client of `perfdhcp`. Its last octets count on.
 const FIRST: u128 = 0x0001_0001_0000_0001_000c_0102_0304;
@@ -33,18 +33,26 @@ struct Held {
 #[derive(Debug)]
 pub struct Clients(BTreeMap<usize, Held>);
 
-/// Starts `perfdhcp` as a relay with so many clients, each of which asks for an address and a prefix.
+/// Runs `perfdhcp` as a relay with so many clients, each of which asks for an address and a prefix.
 ///
 /// # Errors
-/// When it cannot be started.
-pub fn perfdhcp(lab: &Lab, count: usize) -> Result<Proc> {
+/// When it cannot be started, or prints no counts.
+pub fn perfdhcp(lab: &Lab, count: usize, per_second: u32) -> Result<()> {
     let (first, server) = (RELAY, lab.near_address(Side::A));
     let words = format!(
-        "-6 -A 1 -l {first} -e address-and-prefix -b duid={FIRST:028x} -R {count} -n {count} -r 1000 -W 1000000 {server}"
+        "-6 -A 1 -l {first} -e address-and-prefix -b duid={FIRST:028x} -R {count} -n {count} -r {per_second} -W 1000000 {server}"
     );
     let words: Vec<OsString> =
         debian::program("perfdhcp")?.words().into_iter().chain(words.split(' ').map(Into::into)).collect();
-    lab.spawn(Node::Relay, &words)
+    let mut running = lab.spawn(Node::Relay, &words)?;
+    running.wait_exit(Duration::from_secs(1200))?;
+    let output = running.output();
+    let replies = output.lines().rfind(|line| line.starts_with("received packets"));
+    println!(
+        "perfdhcp, Replies to {count} clients: {}",
+        replies.ok_or_else(|| anyhow!("perfdhcp printed {output}"))?
+    );
+    Ok(())
 }
 
 fn duid(number: usize) -> Vec<u8> {

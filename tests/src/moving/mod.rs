@@ -9,7 +9,7 @@ pub mod old_server;
 
 use std::ffi::OsStr;
 use std::fs;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Result, ensure};
 
@@ -46,7 +46,7 @@ pub fn leasehold<W: AsRef<OsStr> + std::fmt::Debug>(lab: &Lab, words: &[W]) -> R
 /// When a step fails, or a client does not keep its leases.
 pub fn move_in<'lab>(lab: &'lab Lab, old: &OldServer<'_>) -> Result<(Deployment<'lab>, Clients)> {
     let mut running = old.start()?;
-    clients::perfdhcp(lab, client_count())?.wait_exit(Duration::from_secs(1200))?;
+    clients::perfdhcp(lab, client_count(), old.per_second)?;
     let clients = Clients::learn(lab, client_count())?;
     old_server::stop(&mut running)?;
     let import = [

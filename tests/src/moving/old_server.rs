@@ -41,6 +41,8 @@ pub struct OldServer<'lab> {
     pub duid_file: &'static str,
     /// What `import leases` is given.
     pub lease_file: &'static str,
+    /// How many new clients a second it serves on two cores.
+    pub per_second: u32,
     words: Vec<OsString>,
     ready: &'static str,
 }
@@ -92,6 +94,7 @@ impl<'lab> OldServer<'lab> {
             duid_file: "kea-dhcp6-serverid",
             lease_file: file,
             words,
+            per_second: if database.is_some() { 300 } else { 2000 },
             ready: "DHCP6_STARTED",
         })
     }
@@ -114,6 +117,7 @@ impl<'lab> OldServer<'lab> {
             duid_file: lease_file,
             lease_file,
             words,
+            per_second: 1000,
             ready: "Server starting service",
         })
     }
