@@ -9,13 +9,13 @@ pub mod old_server;
 
 use std::ffi::OsStr;
 use std::fs;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
 use crate::cluster::binary;
 use crate::interop::{Deployment, Setup};
-use crate::netns::{Lab, Node, Side};
+use crate::netns::{Lab, Node, Side, wait_until};
 use clients::{Clients, REBIND, RENEW};
 use old_server::OldServer;
 
@@ -36,7 +36,7 @@ pub fn leasehold<W: AsRef<OsStr> + std::fmt::Debug>(lab: &Lab, words: &[W]) -> R
         (Instant::now(), command.env("MYSQL_UNIX_PORT", database::mysql_socket(lab)).output()?);
     let (said, told) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     ensure!(output.status.success(), "leasehold {words:?} failed ({}): {said}{told}", output.status);
-    println!("leasehold {words:?} took {:.1?}", began.elapsed());
+    println!("{told}leasehold {words:?} took {:.1?}", began.elapsed());
     Ok(said.into_owned())
 }
 
@@ -86,6 +86,13 @@ pub fn there_and_back(lab: &Lab, database: Option<&database::Database<'_>>) -> R
     let kea = OldServer::kea(lab, database)?;
     let (mut cluster, mut clients) = move_in(lab, &kea)?;
     clients.add_newcomers(lab, 200)?;
+    // A frontend that stops has five seconds to tell the store, and may need more after such a rush.
+    wait_until("the store to have all leases", Duration::from_secs(120), || {
+        let status = cluster.admin(&["frontends"])?;
+        let is_told =
+            status.as_array().is_some_and(|all| all.iter().all(|frontend| frontend["dirty_leases"] == 0));
+        Ok(is_told.then_some(()))
+    })?;
     for side in [Side::A, Side::B] {
         cluster.stop_node(Node::Frontend(side))?;
     }
@@ -93,6 +100,9 @@ pub fn there_and_back(lab: &Lab, database: Option<&database::Database<'_>>) -> R
         "{}",
         leasehold(lab, &["export", "kea", kea.file, "--out", "back", "-c", "leasehold/admin.toml"])?
     );
+    // Kea would give a client that renews a free address again, and so hide that it is missing.
+    let exported = fs::read_to_string(lab.folder().join("back/kea-leases6.csv"))?.lines().count() - 1;
+    ensure!(exported >= 2 * (client_count() + 200), "only {exported} leases are exported");
     for name in ["kea-leases6.csv", "kea-dhcp6-serverid"] {
         fs::copy(lab.folder().join("back").join(name), lab.folder().join(name))?;
     }

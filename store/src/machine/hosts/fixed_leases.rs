@@ -136,6 +136,10 @@ impl Machine {
 
     /// Records the fixed lease that another server gave, so that the reservation does not end before it.
     pub(in crate::machine) fn take_imported_fixed(&mut self, mut lease: Lease, out: &mut Applied) {
+        let held = self.reservation(lease.prefix).and_then(|reserved| reserved.lease.as_ref());
+        if held.is_some_and(|held| held.binding.duid != lease.binding.duid) {
+            self.end_imported_fixed(lease.prefix, out);
+        }
         let Some(mut record) = self.reservations.get(&lease.prefix).cloned() else { return };
         let old = record.shared.lease.clone().filter(|old| old.state == LeaseState::Active);
         match old.as_deref() {
@@ -146,12 +150,21 @@ impl Machine {
             }
             None => lease.born = record.shared.since,
         }
-        if record.is_port() && record.shared.access == Access::Open {
+        if matches!(record.shared.access, Access::Only(_)) {
             record.allow(Access::Only(lease.binding.duid.clone()), self.applied);
         }
         record.given_since = record.given_since.or(Some(self.applied));
         self.list_lease(old, &lease);
         record.shared_mut().lease = Some(Arc::new(lease));
+        self.reservations.put(record, out);
+    }
+
+    /// Ends a fixed lease, since the other server has ended it or given its address to another client.
+    pub(in crate::machine) fn end_imported_fixed(&mut self, prefix: Prefix, out: &mut Applied) {
+        let Some(mut record) = self.reservations.get(&prefix).cloned() else { return };
+        let Some(old) = record.shared_mut().lease.take() else { return };
+        let ended = Lease { state: LeaseState::PendingFree, epoch: Epoch::NONE, ..Lease::clone(&old) };
+        self.list_lease(Some(old), &ended);
         self.reservations.put(record, out);
     }
 

@@ -43,7 +43,11 @@ impl Machine {
 
     /// Has the reservations at a pool's lease wait for it, as if their hosts had been added after the lease was given.
     pub(in crate::machine) fn wait_for_imported(&mut self, lease: Prefix, out: &mut Applied) {
-        for mut record in self.reservations.overlapping(lease).cloned().collect::<Vec<_>>() {
+        let reserved: Vec<Prefix> =
+            self.reservations.overlapping(lease).map(|record| record.shared.prefix).collect();
+        for prefix in reserved {
+            self.end_imported_fixed(prefix, out);
+            let Some(mut record) = self.reservations.get(&prefix).cloned() else { continue };
             record.stop(self.applied, self.time).taken_from_pools = Some(self.applied);
             self.reservations.put(record, out);
         }

@@ -20,10 +20,14 @@ use std::time::Duration;
 /// Two imports of one lease give ends that differ by the time for which each was under way.
 const SAME_END: Duration = Duration::from_secs(5);
 
+const ANOTHERS: &str =
+    "the store has it for another client, or as ended here: if the file is newer, use --replace";
+
 enum Import {
     Record(Lease),
     /// And whether its client is the host for certain.
     Fixed(Lease, bool),
+    EndOfFixed(Prefix),
     Nothing(ImportChange),
 }
 
@@ -33,6 +37,7 @@ fn result(judged: &Result<Import, String>) -> v1::ImportResult {
         Ok(Import::Record(_)) => (ImportChange::Taken, String::new()),
         Ok(Import::Fixed(_, true)) => (ImportChange::Fixed, String::new()),
         Ok(Import::Fixed(_, false)) => (ImportChange::PerhapsFixed, String::new()),
+        Ok(Import::EndOfFixed(_)) => (ImportChange::Ended, String::new()),
         Ok(Import::Nothing(change)) => (*change, String::new()),
         Err(why) => (ImportChange::Refused, why.clone()),
     };
@@ -68,16 +73,14 @@ impl Machine {
             match judged {
                 Ok(Import::Record(lease)) => self.take_imported(lease, out),
                 Ok(Import::Fixed(lease, _)) => {
-                    let is_stale = |old: &&Arc<Lease>| {
-                        old.binding.duid != lease.binding.duid && (import.replace || is_of_import(old))
-                    };
-                    if let Some(ended) =
-                        self.leases.get(&lease.prefix).filter(is_stale).and_then(|old| self.ended(old))
-                    {
+                    let of_other =
+                        self.leases.get(&lease.prefix).filter(|old| old.binding.duid != lease.binding.duid);
+                    if let Some(ended) = of_other.and_then(|old| self.ended(old)) {
                         self.take_imported(ended, out);
                     }
                     self.take_imported_fixed(lease, out);
                 }
+                Ok(Import::EndOfFixed(prefix)) => self.end_imported_fixed(prefix, out),
                 Ok(Import::Nothing(_)) | Err(_) => {}
             }
             result
@@ -125,8 +128,21 @@ impl Machine {
             let duid = old.binding.duid.as_bytes();
             is_of_import(old) && (duid == raw.duid || is_nobodys(duid) && is_nobodys(&raw.duid))
         };
+        let fixed = prefix.and_then(|prefix| self.reservation(prefix)?.lease.as_ref()).filter(is_it);
+        if let Some(fixed) =
+            fixed.filter(|fixed| fixed.state == LeaseState::Active && self.knows_all_promises())
+        {
+            return Import::EndOfFixed(fixed.prefix);
+        }
         let old = prefix.and_then(|prefix| self.leases.get(&prefix)).filter(is_it);
         old.and_then(|old| self.ended(old)).map_or(Import::Nothing(ImportChange::Over), Import::Record)
+    }
+
+    /// Whether the other server's word that a lease `ends` then outdates the record of another client.
+    fn is_outdated(&self, old: &Lease, ends: ClusterTime) -> bool {
+        is_of_import(old)
+            && (ends >= old.valid_until || old.state != LeaseState::Active)
+            && self.knows_all_promises()
     }
 
     /// Whether no frontend can have made a promise that the store does not know.
@@ -146,17 +162,32 @@ impl Machine {
         let binding = |link| BindingKey { link, duid: duid.clone(), kind, iaid: Iaid(raw.iaid) };
         if let Some(reserved) = self.reservations_at(prefix).next() {
             let key = reserved.host.as_ref().filter(|_| reserved.prefix == prefix && !raw.declined);
-            let given = self.reservations_at(prefix).find_map(|reserved| reserved.lease.as_ref());
-            // If the DUID does not tell whether it is the host's, the reservation waits for the lease of the pool. The host
-            // is served meanwhile if the lease is its own.
+            let lasts = |old: &&Arc<Lease>| old.state == LeaseState::Active && self.time < old.valid_until;
+            let given =
+                self.reservations_at(prefix).find_map(|reserved| reserved.lease.as_ref().filter(lasts));
+            let has_it = given.is_some_and(|given| (given.prefix, &given.binding.duid) == (prefix, &duid));
+            let ends = self.time.after_lifetime(Lifetime::from_wire(raw.left_secs));
+            let mut others = given
+                .into_iter()
+                .chain(self.leases.get(&prefix).filter(lasts))
+                .filter(|old| old.binding.duid != duid);
+            if !replace && !others.all(|old| self.is_outdated(old, ends)) {
+                return Err(ANOTHERS.to_owned());
+            }
+            // If nothing tells whether it is the host's, the reservation waits for the lease of the pool. The host is served
+            // meanwhile if the lease is its own.
             let is_its = key.map_or(Some(false), |key| {
                 key.fits(&duid).or_else(|| fits_hardware(key, &raw.hardware_address))
             });
-            let is_certain = is_its.is_some();
-            let is_its = is_its.unwrap_or(given.map_or(home.is_none(), |given| given.binding.duid == duid));
-            if let Some(link) = key.and_then(|key| network.link_named(key.link())).filter(|_| is_its) {
-                return Ok(Import::Fixed(self.imported(raw, prefix, binding(link.id), None), is_certain));
-            } else if home.is_none() || given.is_some() {
+            let link = key.and_then(|key| network.link_named(key.link()));
+            if let Some(link) = link.filter(|_| is_its.unwrap_or(has_it || home.is_none())) {
+                return Ok(Import::Fixed(
+                    self.imported(raw, prefix, binding(link.id), None),
+                    is_its.is_some(),
+                ));
+            } else if has_it && reserved.host.is_none() {
+                return Ok(Import::Nothing(ImportChange::Known));
+            } else if home.is_none() {
                 return Err(
                     "it is reserved for another client: take it from that host until this lease is over"
                         .to_owned(),
@@ -200,14 +231,9 @@ impl Machine {
             return Ok(Import::Record(merged));
         }
         // A frontend that is cut off may have extended a lease that has ended and is not free (R2).
-        let is_later =
-            lease.valid_until >= old.valid_until || raw.declined || old.state != LeaseState::Active;
-        let is_outdated = is_of_import(old) && is_later && self.knows_all_promises();
-        if old.state != LeaseState::Free && !is_outdated && !replace {
-            return Err(
-                "the store has it for another client, or as ended here: if the file is newer, use --replace"
-                    .to_owned(),
-            );
+        let ends = if raw.declined { ClusterTime::NEVER } else { lease.valid_until };
+        if old.state != LeaseState::Free && !self.is_outdated(old, ends) && !replace {
+            return Err(ANOTHERS.to_owned());
         }
         Ok(Import::Record(lease))
     }

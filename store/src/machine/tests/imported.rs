@@ -79,12 +79,23 @@ fn a_hosts_own_lease_ends_what_was_in_its_way_and_outlasts_the_host() {
         ..Default::default()
     };
     lab.apply(vec![Command::PutHosts { hosts: vec![host], replace: false }]);
+    assert_eq!(import(&mut lab, lease(0x11, 1, 50), false), Fixed);
+    assert_eq!(import(&mut lab, lease(0x11, 1, 0), false), Ended);
+    assert_eq!(import(&mut lab, lease(0x11, 1, 50), false), Fixed);
+    assert_eq!(import(&mut lab, lease(0x11, 2, 20), false), Refused, "the host's lease is the later one");
     assert_eq!(import(&mut lab, lease(0x11, 2, u32::MAX), false), Taken);
-    assert_eq!(import(&mut lab, lease(0x11, 1, 100), false), Fixed);
+    assert_eq!(lab.machine.reservation(address(0x11)).unwrap().lease, None);
+    assert_eq!(
+        import(&mut lab, lease(0x11, 1, 100), false),
+        Refused,
+        "the other client's lease is the later one"
+    );
+    assert_eq!(import(&mut lab, lease(0x11, 1, 100), true), Fixed);
     lab.pass(1);
     lab.pass(1);
     assert_eq!(lab.machine.reservation(address(0x11)).unwrap().access, Access::Open);
     lab.apply(vec![Command::RemoveHosts(vec!["h".into()])]);
+    assert_eq!(import(&mut lab, lease(0x11, 1, 98), false), Known);
     lab.pass(90);
     assert!(lab.machine.reservation(address(0x11)).is_some());
     lab.pass(30);
