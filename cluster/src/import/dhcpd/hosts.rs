@@ -51,6 +51,9 @@ impl<'s> Conversion<'s> {
             self.subnets.range(..=address).next_back().filter(|(subnet, _)| subnet.contains(address))
         });
         let only = self.subnets.first_key_value().filter(|_| link.is_none() && self.subnets.len() == 1);
+        let is_in_subnet = subnet.or(only).is_some_and(|(_, subnet)| {
+            subnet.lifetimes() == subnet.under(around, &self.definitions).lifetimes()
+        });
         let around = &subnet
             .or(only)
             .map_or_else(|| around.clone(), |(_, subnet)| subnet.under(around, &self.definitions));
@@ -63,12 +66,16 @@ impl<'s> Conversion<'s> {
             table.set("hostname", name.joined(1));
         }
         let mut scope = around.without_lifetimes().of(block, &self.definitions);
+        let has_own = scope.valid.or(scope.preferred).is_some()
+            || around.lifetimes() != self.global.lifetimes() && link.is_none() && !is_in_subnet;
         // Without lifetimes of its own it would have those of its link's first pool.
         if self.of_pools.iter().chain([&self.global.lifetimes()]).any(|other| *other != around.lifetimes()) {
             scope.valid = scope.valid.or(around.valid).or(Some((around.lifetimes()[1], block)));
         }
         let own = scope.write_own_lifetimes(around, &mut table);
-        if own.is_some_and(|own| !has_all_fixed && self.of_pools.iter().any(|of_pool| *of_pool != own)) {
+        if own.is_some_and(|own| {
+            has_own && !has_all_fixed && self.of_pools.iter().any(|of_pool| *of_pool != own)
+        }) {
             block.change("its lifetimes hold only for its fixed leases. For leases of pools, put it into a class that has them");
         }
         self.with_vendors.push((block, scope.vendors()));

@@ -1,5 +1,5 @@
-//! Reads Kea's tables through `psql` or `mysql`, as `kea-admin` does. So sockets, TLS and the files with passwords work
-//! as they do for the operator.
+//! Reads Kea's tables through `psql` or `mysql`, as `kea-admin` does. So every way to log in
+//! works that these know.
 
 use std::io::ErrorKind;
 use std::process::{Command, Stdio};
@@ -95,13 +95,8 @@ impl<'k> Database<'k> {
                 ("PGPASSWORD", &[], tls)
             }
             Dialect::MySql => {
-                // A password in ~/.my.cnf would go before that of Kea's file.
-                command.args(value("password").map(|_| "--no-defaults")).args([
-                    "-BN",
-                    "--connect-timeout=10",
-                    "-e",
-                    query,
-                ]);
+                // Kea reads no option files, and a password in ~/.my.cnf would go before its own.
+                command.args(["--no-defaults", "-BN", "--connect-timeout=10", "-e", query]);
                 let options = &[
                     ("host", "host"),
                     ("port", "port"),

@@ -14,6 +14,17 @@ struct Names<'k> {
 impl<'k> Names<'k> {
     fn of(scopes: &Scopes<'k>) -> Self {
         let text = |key| inherited(scopes, key, Node::text);
+        let prefix = text("ddns-generated-prefix").filter(|(prefix, scope)| {
+            let fits = prefix.len() <= 23
+                && prefix.bytes().all(|octet| octet.is_ascii_alphanumeric() || octet == b'-');
+            if !fits {
+                scope.refuse_key(
+                    "ddns-generated-prefix",
+                    "a prefix has at most 23 letters, digits and dashes: it is myhost",
+                );
+            }
+            fits
+        });
         let mode = text("ddns-replace-client-name");
         if let Some(("always" | "when-not-present", scope)) = mode {
             scope
@@ -21,7 +32,7 @@ impl<'k> Names<'k> {
         }
         Self {
             domain: text("ddns-qualifying-suffix").map(|(domain, _)| domain.trim_matches('.')),
-            prefix: text("ddns-generated-prefix").map_or("myhost", |(prefix, _)| prefix),
+            prefix: prefix.map_or("myhost", |(prefix, _)| prefix),
             replace: matches!(mode, Some(("always" | "when-present", _))),
         }
     }
