@@ -150,7 +150,8 @@ impl Machine {
             }
             None => lease.born = record.shared.since,
         }
-        if matches!(record.shared.access, Access::Only(_)) {
+        let is_open_port = record.is_port() && record.shared.access == Access::Open;
+        if is_open_port || matches!(record.shared.access, Access::Only(_) | Access::Paused(_)) {
             record.allow(Access::Only(lease.binding.duid.clone()), self.applied);
         }
         record.given_since = record.given_since.or(Some(self.applied));

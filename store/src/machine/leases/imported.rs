@@ -160,18 +160,21 @@ impl Machine {
         let mut pools = network.pools_at(prefix).filter_map(|pool| self.pools.get(&pool.id));
         let home = pools.find(|state| state.pool.kind == kind && state.offers(prefix));
         let binding = |link| BindingKey { link, duid: duid.clone(), kind, iaid: Iaid(raw.iaid) };
+        let mut promised = ClusterTime::ZERO;
         if let Some(reserved) = self.reservations_at(prefix).next() {
             let key = reserved.host.as_ref().filter(|_| reserved.prefix == prefix && !raw.declined);
             let lasts = |old: &&Arc<Lease>| old.state == LeaseState::Active && self.time < old.valid_until;
             let given =
                 self.reservations_at(prefix).find_map(|reserved| reserved.lease.as_ref().filter(lasts));
-            let has_it = given.is_some_and(|given| (given.prefix, &given.binding.duid) == (prefix, &duid));
+            let own = given.filter(|given| (given.prefix, &given.binding.duid) == (prefix, &duid));
             let ends = self.time.after_lifetime(Lifetime::from_wire(raw.left_secs));
-            let mut others = given
-                .into_iter()
-                .chain(self.leases.get(&prefix).filter(lasts))
-                .filter(|old| old.binding.duid != duid);
-            if !replace && !others.all(|old| self.is_outdated(old, ends)) {
+            let of_pool =
+                self.leases.get(&prefix).filter(|old| lasts(old) || old.state == LeaseState::Abandoned);
+            let mut others = given.into_iter().chain(of_pool).filter(|old| old.binding.duid != duid);
+            // A frontend that is cut off may have extended another client's lease that looks over (R2).
+            let is_in_doubt = !self.knows_all_promises()
+                && matches!(&reserved.access, Access::Only(last) | Access::Paused(last) if *last != duid);
+            if !replace && (is_in_doubt || !others.all(|old| self.is_outdated(old, ends))) {
                 return Err(ANOTHERS.to_owned());
             }
             // If nothing tells whether it is the host's, the reservation waits for the lease of the pool. The host is served
@@ -180,13 +183,17 @@ impl Machine {
                 key.fits(&duid).or_else(|| fits_hardware(key, &raw.hardware_address))
             });
             let link = key.and_then(|key| network.link_named(key.link()));
-            if let Some(link) = link.filter(|_| is_its.unwrap_or(has_it || home.is_none())) {
+            if let Some(link) = link.filter(|_| is_its.unwrap_or(own.is_some() || home.is_none())) {
                 return Ok(Import::Fixed(
                     self.imported(raw, prefix, binding(link.id), None),
                     is_its.is_some(),
                 ));
-            } else if has_it && reserved.host.is_none() {
-                return Ok(Import::Nothing(ImportChange::Known));
+            } else if let Some(own) = own.filter(|_| reserved.host.is_none()) {
+                return Ok(if raw.declined || ends <= own.valid_until + SAME_END {
+                    Import::Nothing(ImportChange::Known)
+                } else {
+                    Import::Fixed(self.imported(raw, prefix, own.binding.clone(), None), true)
+                });
             } else if home.is_none() {
                 return Err(
                     "it is reserved for another client: take it from that host until this lease is over"
@@ -196,10 +203,13 @@ impl Machine {
                 return Err("a frontend may have given it to its host: stop the frontends, or use --replace"
                     .to_owned());
             }
+            promised = own.map_or(promised, |own| own.valid_until);
         }
         let home = home
             .ok_or("no pool and no host has it: import the hosts first, or add a pool with `renew_only`")?;
-        let lease = self.imported(raw, prefix, binding(home.pool.link), Some(&home.pool));
+        let mut lease = self.imported(raw, prefix, binding(home.pool.link), Some(&home.pool));
+        // It takes the place of its client's fixed lease, and must not end before that (R2).
+        lease.valid_until = lease.valid_until.max(promised);
         // Records do not overlap, so only the last one that begins before the end can be in the way.
         let last = self.leases.range(..=Prefix::address(prefix.last_bits())).next_back();
         let Some((_, old)) = last.filter(|(other, _)| other.overlaps(prefix)) else {

@@ -9,7 +9,7 @@ use leasehold_proto::time::ClusterTime;
 use leasehold_proto::v1::ImportChange::{Ended, Fixed, Known, Over, Refused, Taken};
 use leasehold_proto::v1::{self, ChangeKind, ImportChange};
 
-fn lease(at: u16, client: u8, left_secs: u32) -> v1::ImportedLease {
+pub(super) fn lease(at: u16, client: u8, left_secs: u32) -> v1::ImportedLease {
     v1::ImportedLease {
         prefix: Some(address(at).into()),
         kind: v1::IaKind::Na.into(),
@@ -24,7 +24,7 @@ fn lease(at: u16, client: u8, left_secs: u32) -> v1::ImportedLease {
 }
 
 /// Imports a lease, and checks that a dry run has said the same.
-fn import(lab: &mut Lab, lease: v1::ImportedLease, replace: bool) -> ImportChange {
+pub(super) fn import(lab: &mut Lab, lease: v1::ImportedLease, replace: bool) -> ImportChange {
     let import = v1::ImportLeases { leases: vec![lease], replace };
     let tried = lab.machine.try_import(&import);
     assert_eq!(lab.apply(vec![Command::ImportLeases(import)]).outcomes, [Outcome::Imported(tried.clone())]);

@@ -1,6 +1,7 @@
 //! R10: hosts and reservations. The lab's clock begins at 1,000 ms; the guard is 6 s and a thousandth of the span.
 
 mod editing;
+mod imported;
 mod ports;
 mod rows;
 mod waiting;
