@@ -42,7 +42,7 @@ use twin::Twin;
 
 /// The most datagrams that wait to be compared.
 const QUEUE_LEN: usize = 16_384;
-/// With so many leases the twin begins anew, which bounds its memory. It learns each again when its client renews.
+/// At this number of leases the twin forgets them all, to bound its memory. It learns each again when its client renews.
 const LEARNT_MAX: usize = 500_000;
 
 /// Arguments of `leasehold shadow`.

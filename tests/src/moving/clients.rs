@@ -33,7 +33,7 @@ struct Held {
 #[derive(Debug)]
 pub struct Clients(BTreeMap<usize, Held>);
 
-/// Runs `perfdhcp` as a relay with so many clients, each of which asks for an address and a prefix.
+/// Runs `perfdhcp` as a relay for the given number of clients. Each asks for an address and a prefix.
 ///
 /// # Errors
 /// When it cannot be started, or prints no counts.

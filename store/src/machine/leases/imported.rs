@@ -1,10 +1,9 @@
 //! Leases that another server gave, and that an operator brings.
 //!
-//! They get their records whoever owns their ranges, as adopted leases do (R7). If the owner has promised the address
-//! meanwhile, two servers have given it away, and its update shows the conflict (R8).
+//! The store records an imported lease no matter which frontend owns its range, as it does an adopted lease (R7). If that
+//! frontend has promised the address meanwhile, two servers have given it away. Its update then shows the conflict (R8).
 
 use crate::machine::Machine;
-
 use crate::machine::outcome::{Applied, Audience, Outcome};
 use leasehold_proto::convert::{self, ConvertError};
 use leasehold_proto::host::{Access, HostKey};
