@@ -34,7 +34,7 @@ pub(super) struct Datagram {
 #[derive(Debug)]
 pub(super) enum Heard {
     Datagram(Datagram),
-    /// So many packets were dropped, cut off, or fragments.
+    /// The number of packets that were dropped, cut off, or fragments.
     Missed(u64),
     /// The end, and why, if it is not the expected one.
     End(Option<String>),

@@ -216,6 +216,7 @@ impl Comparison<'_, '_> {
                 format!("{live}; {ours}{}", this.classes())
             });
         }
+        // `ours` is not empty here: `live` is not, and both have the same sources.
         for (theirs, live) in &live {
             let (prefix, ours) = ours.iter().find(|(prefix, _)| prefix == theirs).unwrap_or(&ours[0]);
             self.terms(about, *prefix, live, ours);

@@ -165,10 +165,11 @@ pub(super) fn extend_held(
 ) -> bool {
     let extra = cx.extra_of_held(leases, prefix);
     // A Request may follow a Release that only the partner has heard. The store must learn of its answer (R2).
-    let holds_it = cx.topology.has_caches
+    let may_be_cached = cx.topology.has_caches
         && matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind)
         && cx.message.ias.iter().flat_map(names).any(|named| named == prefix);
-    let cached = holds_it.then(|| leases.cached(cx.now, ia, prefix, cx.lifetimes, extra.as_ref())).flatten();
+    let cached =
+        may_be_cached.then(|| leases.cached(cx.now, ia, prefix, cx.lifetimes, extra.as_ref())).flatten();
     let line = match cached.or_else(|| leases.extend(cx.now, ia, prefix, cx.lifetimes, extra)) {
         Some(given) => Some(extended(given)),
         None => rest_of(cx, leases, ia, prefix),
