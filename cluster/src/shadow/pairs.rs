@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
-use leasehold_frontend::codec::wire::{RELAY_LEVELS_MAX, msg, opt};
+use leasehold_frontend::codec::wire::{CLIENT_HEADER_LEN, RELAY_HEADER_LEN, RELAY_LEVELS_MAX, msg, opt};
 
 use super::capture::{Datagram, SERVER_PORT};
 
@@ -15,7 +15,6 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// The most octets of messages that wait. Each counts as at least [`LEN_MIN`].
 const WAITING_LEN_MAX: usize = 64 << 20;
 const LEN_MIN: usize = 512;
-const RELAY_HEADER_LEN: usize = 34;
 
 /// A client's message and the answer to it.
 pub(super) struct Pair {
@@ -41,8 +40,11 @@ pub(super) struct Pairs {
 
 /// Where the data of an option lie in a message.
 fn place_of(message: &[u8], wanted: u16) -> Option<std::ops::Range<usize>> {
-    let mut at =
-        if matches!(*message.first()?, msg::RELAY_FORWARD | msg::RELAY_REPLY) { RELAY_HEADER_LEN } else { 4 };
+    let mut at = if matches!(*message.first()?, msg::RELAY_FORWARD | msg::RELAY_REPLY) {
+        RELAY_HEADER_LEN
+    } else {
+        CLIENT_HEADER_LEN
+    };
     loop {
         let [a, b, c, d] = *message.get(at..)?.first_chunk()?;
         let data = at + 4..at + 4 + usize::from(u16::from_be_bytes([c, d]));
