@@ -38,18 +38,23 @@ pub type KeyFields<'a> = [&'a [u8]; 6];
 pub struct HostKey(Arc<[u8]>);
 
 impl HostKey {
-    /// Whether a client with this DUID is the host. `None` if that depends on what relays say.
+    /// Whether a client with this DUID is the host. `hardware` is its link-layer address without the type, or empty if
+    /// that is not known. `None` if it depends on what relays say.
     #[must_use]
-    pub fn fits(&self, client: &crate::words::Duid) -> Option<bool> {
+    pub fn fits(&self, client: &crate::words::Duid, hardware: &[u8]) -> Option<bool> {
         let [_, port @ .., link_layer, duid] = self.fields();
-        let client = client.as_bytes();
-        if !duid.is_empty() && duid != client {
-            return Some(false);
-        }
-        let has_address = link_layer
-            .get(2..)
-            .is_some_and(|address| matches!(client, [0, 1 | 3, ..]) && client.ends_with(address));
-        ((duid == client || has_address) && port.iter().all(|field| field.is_empty())).then_some(true)
+        let (client, address) = (client.as_bytes(), link_layer.get(2..));
+        let is_in_duid =
+            address.is_some_and(|address| matches!(client, [0, 1 | 3, ..]) && client.ends_with(address));
+        let is_machine = if !duid.is_empty() {
+            duid == client
+        } else if hardware.is_empty() {
+            is_in_duid.then_some(true)?
+        } else {
+            // A cloned machine has the DUID of another, and only relays tell the two apart.
+            Some(address? == hardware).filter(|is_same| *is_same || !is_in_duid)?
+        };
+        (!is_machine || port.iter().all(|field| field.is_empty())).then_some(is_machine)
     }
 
     /// The longest value of a field, in octets.

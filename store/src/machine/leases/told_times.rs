@@ -46,7 +46,9 @@ impl Machine {
         let longest = holding.map_or(pool.valid_max, |r| r.valid.max(pool.valid_max));
         let furthest = self.time + longest.span().saturating_mul(LIFETIMES_AHEAD);
         let latest = self.time.max(deadline).max(acked_until.min(furthest));
-        let valid_until = update.valid_until.min(latest + pool.mclt_max);
+        // An imported lease may last longer than any promise, and frontends repeat its end.
+        let on_record = holding.map_or(ClusterTime::ZERO, |r| r.valid_until);
+        let valid_until = update.valid_until.min(on_record.max(latest + pool.mclt_max));
         let valid = update.valid.min(longest);
         let preferred = update.preferred.min(valid);
         // T1 is part of the preferred lifetime, so the valid lifetime is an upper bound for it.

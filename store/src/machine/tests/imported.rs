@@ -3,10 +3,10 @@
 use super::lab::{Lab, VALID_SECS, address};
 use crate::machine::{Command, Outcome};
 use leasehold_proto::host::Access;
-use leasehold_proto::lease::LeaseState;
+use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::session::{StoreEvent, UpdateRefusal};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::v1::ImportChange::{Ended, Fixed, Known, Over, Refused, Taken};
+use leasehold_proto::v1::ImportChange::{Ended, Fixed, Known, Refused, Taken, Withdrawn};
 use leasehold_proto::v1::{self, ChangeKind, ImportChange};
 
 pub(super) fn lease(at: u16, client: u8, left_secs: u32) -> v1::ImportedLease {
@@ -61,11 +61,11 @@ fn a_later_import_replaces_an_earlier_one_and_only_by_order_what_a_frontend_may_
     assert_eq!(import(&mut lab, lease(0x10, 1, 200), false), Refused, "a promise may be under way");
     lab.promise(a, address(0x10), 2).unwrap();
     assert_eq!(import(&mut lab, lease(0x10, 2, 200), false), Taken);
-    assert_eq!(import(&mut lab, lease(0x10, 2, 0), false), Over);
+    assert_eq!(import(&mut lab, lease(0x10, 2, 0), false), Ended);
     assert_eq!(import(&mut lab, lease(0x10, 1, 200), true), Taken);
     assert_eq!(lab.lease(address(0x10)).binding.duid.as_bytes()[4], 1);
-    assert_eq!(import(&mut lab, lease(0x10, 2, 0), false), Over, "it is the end of another client's lease");
-    assert_eq!(import(&mut lab, lease(0x10, 1, 0), false), Ended);
+    assert_eq!(import(&mut lab, lease(0x10, 2, 0), false), Ended, "it is the end of another client's lease");
+    assert_eq!(import(&mut lab, lease(0x10, 1, 0), false), Withdrawn);
     assert_eq!(lab.state(address(0x10)), LeaseState::Expired);
 }
 
@@ -80,7 +80,7 @@ fn a_hosts_own_lease_ends_what_was_in_its_way_and_outlasts_the_host() {
     };
     lab.apply(vec![Command::PutHosts { hosts: vec![host], replace: false }]);
     assert_eq!(import(&mut lab, lease(0x11, 1, 50), false), Fixed);
-    assert_eq!(import(&mut lab, lease(0x11, 1, 0), false), Ended);
+    assert_eq!(import(&mut lab, lease(0x11, 1, 0), false), Withdrawn);
     assert_eq!(import(&mut lab, lease(0x11, 1, 50), false), Fixed);
     assert_eq!(import(&mut lab, lease(0x11, 2, 20), false), Refused, "the host's lease is the later one");
     assert_eq!(import(&mut lab, lease(0x11, 2, u32::MAX), false), Taken);
@@ -159,4 +159,36 @@ fn the_hardware_address_tells_whether_a_client_is_the_host() {
         let lease = v1::ImportedLease { hardware_address: hardware.into(), ..lease(0x98, 1, 100) };
         assert_eq!(import(&mut lab, lease, false), change);
     }
+}
+
+#[test]
+fn a_duid_does_not_make_a_client_the_host_against_its_hardware_address() {
+    let mut lab = Lab::new();
+    let (link_layer, fixed) = (vec![0, 1, 2, 0, 0, 0, 0, 9], vec![address(0x11).into()]);
+    lab.apply(vec![Command::PutHosts {
+        hosts: vec![v1::Host { name: "h".into(), link_layer, fixed, ..Default::default() }],
+        replace: false,
+    }]);
+    let (duid, hardware_address) = (vec![0, 3, 0, 1, 2, 0, 0, 0, 0, 9], vec![2, 0, 0, 0, 0, 8]);
+    let of_clone = v1::ImportedLease { duid, hardware_address, ..lease(0x11, 1, 100) };
+    assert_eq!(import(&mut lab, of_clone.clone(), false), Taken);
+    let a = lab.open("a");
+    lab.acknowledge(a);
+    lab.pass(1);
+    assert_ne!(lab.machine.reservation(address(0x11)).unwrap().access, Access::Open);
+    assert_eq!(import(&mut lab, of_clone, false), Known);
+}
+
+#[test]
+fn a_repeated_import_does_not_bring_back_what_was_released_here() {
+    let mut lab = Lab::new();
+    import(&mut lab, lease(0x10, 1, 100), false);
+    let a = lab.open("a");
+    lab.acknowledge(a);
+    let release =
+        LeaseUpdate { base_version: lab.index(), ..lab.update(UpdateKind::Release, address(0x10), 1) };
+    lab.tell(a, release).unwrap();
+    lab.acknowledge(a);
+    assert_eq!(lab.state(address(0x10)), LeaseState::Free);
+    assert_eq!(import(&mut lab, lease(0x10, 1, 100), false), Refused, "it may be another client's by now");
 }

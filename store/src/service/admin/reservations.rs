@@ -55,7 +55,7 @@ fn wait(replica: &Replica, reservation: &Reservation) -> v1::WaitInfo {
     };
     let holder = match (&reservation.access, &reservation.host) {
         (Access::Only(duid), Some(key)) => {
-            Some((duid, key.fits(duid))).filter(|(_, fits)| *fits != Some(false))
+            Some((duid, key.fits(duid, &[]))).filter(|(_, fits)| *fits != Some(false))
         }
         _ => None,
     };
