@@ -1,16 +1,21 @@
 //! A network file while it is put together: tables with their keys and comments, and names that the file accepts.
 
 use std::collections::BTreeMap;
+use std::net::Ipv6Addr;
 
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::v1;
 use leasehold_proto::words::Prefix;
 
+use super::values;
 use crate::config::{host_cell, lifetime_text};
 use crate::output::harmless;
 
 /// The longest name that leaves room for a number behind it.
 const NAME_LEN_MAX: usize = 54;
+
+/// 100::, where a block begins that nobody routes.
+const UNROUTED: u128 = 0x100 << 112;
 
 /// One table of the file.
 #[derive(Debug, Default)]
@@ -39,14 +44,21 @@ impl Table {
         table
     }
 
-    /// A pool that leases nothing, since only links with a pool are served.
-    pub(super) fn idle_pool(name: &str, link: &str, on_link: Prefix) -> Self {
+    /// A pool that leases nothing, since only links with a pool are served. `place`: that of the link among all.
+    pub(super) fn idle_pool(name: &str, link: &str, on_link: Prefix, place: usize) -> Self {
         let mut table = Self::new("[[pool]]");
-        table.comments = vec!["A link needs a pool to be served. Nobody gets this address.".to_owned()];
+        table.comments = vec!["A link needs a pool to be served. Nobody gets a lease of it.".to_owned()];
         table.set("name", name);
         table.set("link", link);
-        let address = Prefix::address(on_link.last_bits().min(on_link.bits() | 1));
-        table.set("addresses", format!("{}/128", address.ip()));
+        if values::is_link_local(on_link) {
+            table.set("prefixes", format!("{}/64", Ipv6Addr::from(UNROUTED | (place as u128) << 64)));
+            table.set("delegated_length", 64);
+        } else {
+            table.set(
+                "addresses",
+                format!("{}/128", Ipv6Addr::from(on_link.last_bits().min(on_link.bits() | 1))),
+            );
+        }
         table.set("renew_only", true);
         table
     }

@@ -1,5 +1,6 @@
 //! What became of each parameter of the old server.
 
+use std::cell::RefCell;
 use std::fmt::Write;
 
 use crate::output::harmless;
@@ -10,6 +11,47 @@ pub(super) enum Verdict {
     Taken,
     Changed(String),
     LeftOut(String),
+}
+
+/// A parameter of the old server's file, which collects verdicts while it is converted.
+pub(super) trait Judged {
+    fn verdict_cell(&self) -> &RefCell<Option<Verdict>>;
+
+    fn verdict(&self) -> Option<Verdict> {
+        self.verdict_cell().borrow().clone()
+    }
+
+    /// Adds a verdict. All changes are told, and the first reason to leave the parameter out.
+    fn judge(&self, verdict: Verdict) {
+        let both = match (self.verdict(), verdict) {
+            (Some(Verdict::Changed(old)), Verdict::Changed(new)) if !old.contains(&new) => {
+                Verdict::Changed(format!("{old}; {new}"))
+            }
+            (Some(old @ Verdict::Changed(_)), Verdict::Changed(_)) | (Some(old @ Verdict::LeftOut(_)), _) => {
+                old
+            }
+            (old, new) => old.unwrap_or(Verdict::Taken).max(new),
+        };
+        self.verdict_cell().replace(Some(both));
+    }
+
+    fn take(&self) {
+        self.judge(Verdict::Taken);
+    }
+
+    fn change(&self, how: impl Into<String>) {
+        self.judge(Verdict::Changed(how.into()));
+    }
+
+    fn leave_out(&self, why: impl Into<String>) {
+        self.judge(Verdict::LeftOut(why.into()));
+    }
+
+    /// Leaves it out, and returns nothing.
+    fn refuse<T>(&self, why: impl Into<String>) -> Option<T> {
+        self.leave_out(why);
+        None
+    }
 }
 
 #[derive(Debug)]

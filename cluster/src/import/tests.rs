@@ -30,6 +30,13 @@ fn network(imported: &Imported) -> Network {
         .network
 }
 
+/// The valid lifetime of a host's first fixed lease.
+fn fixed_secs(network: &Network, host: usize) -> u32 {
+    let host = &network.hosts[host];
+    let link = network.link_named(host.key.link()).unwrap().id;
+    network.fixed_terms(host, link, host.fixed[0], Default::default()).valid.to_wire()
+}
+
 fn option(options: Option<&v1::DhcpOptions>, code: u32) -> String {
     let found = options.into_iter().flat_map(|options| &options.options).find(|option| option.code == code);
     found.into_iter().flat_map(|option| &option.data).map(|octet| format!("{octet:02x}")).collect()
@@ -238,7 +245,7 @@ fn a_reserved_prefix_has_its_subnets_lifetime_and_a_subnet_that_is_all_delegated
             { "subnet": "2001:db8:3::/48", "pd-pools": [{ "prefix": "2001:db8:3::", "prefix-len": 48, "delegated-len": 56 }] },
             { "subnet": "2001:db8:2::/64", "valid-lifetime": 2600, "reservations": [{ "duid": "00030001", "prefixes": ["2001:db8:e000::/56"] }] }] } }"#,
     );
-    assert_eq!(network(&imported).to_wire().hosts[0].valid_lifetime_secs, 2600);
+    assert_eq!(fixed_secs(&network(&imported), 0), 2600);
     assert!(imported.report.text(false).contains("subnet6[1].subnet: the link has it without"));
 }
 
@@ -251,4 +258,37 @@ fn subnets_without_numbers_are_counted_as_kea_does() {
     let numbers =
         ["2001:db8::1/128", "2001:db8:2::1/128"].map(|address| subnets.of_address(address.parse().unwrap()));
     assert_eq!(numbers, [Some(2), Some(1)]);
+}
+
+#[test]
+fn a_host_is_served_as_in_its_subnet_wherever_it_is_written() {
+    let imported = import(
+        r#"{ "Dhcp6": { "reservations-global": true,
+            "reservations": [{ "duid": "00030002", "ip-addresses": ["2001:db8:2::5"], "prefixes": ["2001:db8:c000::/48"] }],
+            "subnet6": [
+                { "subnet": "2001:db8:2::/64", "valid-lifetime": 600,
+                  "pd-pools": [{ "prefix": "2001:db8:8::", "prefix-len": 48, "delegated-len": 56 }],
+                  "reservations": [{ "duid": "00030001020000000001", "ip-addresses": ["2001:db8:2::12"] },
+                                   { "hw-address": "02:00:00:00:00:01", "ip-addresses": ["2001:db8:2::11"] }] },
+                { "subnet": "fe80::/64", "interface": "a" }, { "subnet": "::/0", "interface": "b" }],
+            "shared-networks": [{ "name": "n", "subnet6": [
+                { "subnet": "2001:db8:3::/64", "option-data": [{ "code": 23, "data": "::1" }], "reservations": [{ "duid": "00030003" }] },
+                { "id": 9, "subnet": "2001:db8:4::/64" }] }] } }"#,
+    );
+    let network = network(&imported);
+    let [by_hardware, _, without_fixed] = &network.to_wire().hosts[..] else { panic!("{}", imported.text) };
+    assert_eq!((fixed_secs(&network, 0), fixed_secs(&network, 1)), (600, 600));
+    assert_eq!((by_hardware.link_layer.len(), &without_fixed.options), (8, &None));
+    assert!(!imported.report.text(false).contains("knows no such"));
+}
+
+#[test]
+fn a_relay_whose_address_lies_in_another_subnet_joins_the_two() {
+    let network = network(&import(
+        r#"{ "Dhcp6": { "subnet6": [
+            { "subnet": "2001:db8:5::/64", "client-class": "phones", "pools": [{ "pool": "2001:db8:5::/80" }] },
+            { "subnet": "2001:db8:6::/64", "relay": { "ip-addresses": ["2001:db8:5::1"] }, "pools": [{ "pool": "2001:db8:6::/80" }] }] } }"#,
+    ));
+    let classes: Vec<_> = network.pools.iter().map(|pool| pool.classes.concat()).collect();
+    assert_eq!((network.links.len(), &classes[..]), (1, &["phones".to_owned(), String::new()][..]));
 }

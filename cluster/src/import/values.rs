@@ -165,3 +165,12 @@ pub(super) fn without(prefix: Prefix, delegated: &BTreeSet<Prefix>) -> Vec<Prefi
     }
     parts
 }
+
+/// What the report says of a subnet that [`is_link_local`].
+pub(super) const LINK_LOCAL: &str =
+    "link-local addresses are on every link, so the link is written without this prefix";
+
+/// Whether a subnet has link-local addresses, as `fe80::/64` and `::/0` do.
+pub(super) fn is_link_local(subnet: Prefix) -> bool {
+    Prefix::new(0xfe80 << 112, 10).is_ok_and(|local| local.overlaps(subnet))
+}

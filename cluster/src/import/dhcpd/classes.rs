@@ -7,6 +7,7 @@ use super::syntax::{Statement, Token};
 use super::{Conversion, expression};
 use crate::admin::hex;
 use crate::import::draft::Table;
+use crate::import::report::Judged;
 
 const CLIENT_ID: &str = "option[1].hex";
 /// The longest test that is put together of others.

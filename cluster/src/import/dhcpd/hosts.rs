@@ -1,6 +1,7 @@
 //! Makes hosts of dhcpd's hosts.
 
 use std::net::Ipv6Addr;
+use std::ops::Bound::Included;
 
 use leasehold_proto::options::octets_text;
 use leasehold_proto::words::Prefix;
@@ -10,6 +11,7 @@ use super::scope::Scope;
 use super::syntax::{Statement, Token};
 use crate::admin::hex;
 use crate::import::draft::Table;
+use crate::import::report::Judged;
 
 fn colons(octets: &[u8]) -> String {
     octets.chunks(1).map(hex).collect::<Vec<_>>().join(":")
@@ -39,24 +41,25 @@ impl<'s> Conversion<'s> {
         let mut table = Table::new("[[host]]");
         table.set("name", self.host_names.give(&block.joined(1)));
         if addresses.is_empty() && !prefixes.is_empty() {
-            let only = Some(&self.links).filter(|links| links.len() == 1).map(|links| links[0].as_str());
+            let only = self.links.keys().next().filter(|_| self.links.len() == 1).map(String::as_str);
             link.or(only).into_iter().for_each(|link| table.set("link", link));
         } else if addresses.is_empty() && link.is_some() {
             block.change("on other links it does not get the options of the subnet in which it is declared");
         }
-        // It has the parameters of the subnet in which its address lies.
-        let first =
-            addresses.first().and_then(|address| address.parse::<Ipv6Addr>().ok()).filter(|_| link.is_none());
-        let subnet = first.map(|address| Prefix::address(address.to_bits())).and_then(|address| {
-            self.subnets.range(..=address).next_back().filter(|(subnet, _)| subnet.contains(address))
+        let subnet = self.subnet_of(addresses.first(), around);
+        let has_fixed = !addresses.is_empty() || !prefixes.is_empty();
+        // A lease of a pool brings the subnet's options by itself.
+        let class = subnet.filter(|_| has_fixed).and_then(|subnet| self.class_of_subnet(subnet));
+        table.set("classes", Vec::from_iter(class));
+        let subnet = subnet.and_then(|subnet| self.subnets.get(&subnet));
+        let around =
+            &subnet.map_or_else(|| around.clone(), |(subnet, _)| subnet.under(around, &self.definitions));
+        let inherited = subnet.map_or(&self.global, |(subnet, _)| subnet).lifetimes();
+        let link = subnet.map(|(_, link)| link.as_str()).or(link);
+        let links = link.map_or(self.links.range::<str, _>(..), |link| {
+            self.links.range::<str, _>((Included(link), Included(link)))
         });
-        let only = self.subnets.first_key_value().filter(|_| link.is_none() && self.subnets.len() == 1);
-        let is_in_subnet = subnet.or(only).is_some_and(|(_, subnet)| {
-            subnet.lifetimes() == subnet.under(around, &self.definitions).lifetimes()
-        });
-        let around = &subnet
-            .or(only)
-            .map_or_else(|| around.clone(), |(_, subnet)| subnet.under(around, &self.definitions));
+        let mut of_pools = links.flat_map(|(_, link)| &link.lifetimes);
         let has_all_fixed = !addresses.is_empty() && !prefixes.is_empty();
         table.set(key, value);
         table.set("addresses", addresses);
@@ -66,16 +69,16 @@ impl<'s> Conversion<'s> {
             table.set("hostname", name.joined(1));
         }
         let mut scope = around.without_lifetimes().of(block, &self.definitions);
-        let has_own = scope.valid.or(scope.preferred).is_some()
-            || around.lifetimes() != self.global.lifetimes() && link.is_none() && !is_in_subnet;
+        let has_own = scope.valid.or(scope.preferred).is_some() || around.lifetimes() != inherited;
         // Without lifetimes of its own it would have those of its link's first pool.
-        if self.of_pools.iter().chain([&self.global.lifetimes()]).any(|other| *other != around.lifetimes()) {
+        if has_own || has_fixed && of_pools.clone().any(|other| *other != inherited) {
             scope.valid = scope.valid.or(around.valid).or(Some((around.lifetimes()[1], block)));
+            if !has_own && !self.of_classes.is_empty() {
+                block.change("its fixed leases have the lifetimes of its subnet, whatever its classes say");
+            }
         }
         let own = scope.write_own_lifetimes(around, &mut table);
-        if own.is_some_and(|own| {
-            has_own && !has_all_fixed && self.of_pools.iter().any(|of_pool| *of_pool != own)
-        }) {
+        if own.is_some_and(|own| has_own && !has_all_fixed && of_pools.any(|of_pool| *of_pool != own)) {
             block.change("its lifetimes hold only for its fixed leases. For leases of pools, put it into a class that has them");
         }
         self.with_vendors.push((block, scope.vendors()));
@@ -83,6 +86,33 @@ impl<'s> Conversion<'s> {
         table.comments = block.take_comments();
         self.hosts.push(block);
         self.tables.push(table);
+    }
+
+    /// The subnet whose parameters a host has: that of its address, the one in which it is declared, or the only one.
+    fn subnet_of(&self, address: Option<&String>, declared: &Scope<'_>) -> Option<Prefix> {
+        let address =
+            address.and_then(|text| text.parse::<Ipv6Addr>().ok()).map(|ip| Prefix::address(ip.to_bits()));
+        let around = address.and_then(|address| {
+            self.subnets
+                .range(..=address)
+                .next_back()
+                .map(|(subnet, _)| *subnet)
+                .filter(|subnet| subnet.contains(address))
+        });
+        around.or(declared.subnet).or(self.subnets.keys().next().copied().filter(|_| self.subnets.len() == 1))
+    }
+
+    /// The class with those options of a subnet that its link lacks. It comes after dhcpd's classes, which go before a subnet.
+    fn class_of_subnet(&mut self, subnet: Prefix) -> Option<String> {
+        let (scope, _) = self.subnets.get(&subnet).filter(|(scope, _)| scope.has_options())?;
+        let (name, _) = self.of_subnets.entry(subnet).or_insert_with(|| {
+            let name = self.class_names.give(&format!("hosts-of-{subnet}").replace("::", ""));
+            let mut table = Table::new("[[class]]");
+            table.set("name", name.as_str());
+            scope.clone().write_options(&self.definitions, &mut table);
+            (name, table)
+        });
+        Some(name.clone())
     }
 
     /// The key by which a statement has a host known, and its value.

@@ -9,9 +9,15 @@ use super::Conversion;
 use super::scope::Scope;
 use super::syntax::Statement;
 use crate::import::draft::Table;
+use crate::import::report::Judged;
 use crate::import::values;
 
-const TIMES: [&str; 2] = ["preferred_lifetime", "valid_lifetime"];
+/// What hosts need to know of a link.
+pub(super) struct Link<'s> {
+    scope: Scope<'s>,
+    /// The preferred and valid lifetimes of the link and its pools.
+    pub(super) lifetimes: BTreeSet<[u32; 2]>,
+}
 
 /// The subnets in a block and in its groups.
 fn subnets_in(block: &Statement) -> Vec<(&Statement, Prefix)> {
@@ -27,14 +33,24 @@ fn subnets_in(block: &Statement) -> Vec<(&Statement, Prefix)> {
         .collect()
 }
 
+/// The first address of a `prefix6`, and its last prefix. It does not begin with the prefix of its own subnet.
+fn delegated_by(range: &Statement, subnet: Option<Prefix>) -> Option<(u128, Prefix)> {
+    let last = range.is("prefix6").then(|| values::prefix(&range.joined(2)))??;
+    let address = range.tokens.get(1)?.word().parse::<Ipv6Addr>().ok()?.to_bits();
+    let first = Prefix::containing(address, last.len_bits().into()).ok()?;
+    if first < last && subnet.is_some_and(|subnet| first.contains(subnet)) {
+        range.change(format!("{first} is on the link, and is not delegated"));
+        return Some((first.last_bits() + 1, last));
+    }
+    Some((address, last))
+}
+
 /// Adds for each `prefix6` in a block the prefixes that it covers, as few as can be.
-fn delegated_in(block: &Statement, found: &mut BTreeSet<Prefix>) {
-    block.inside().iter().for_each(|inner| delegated_in(inner, found));
-    let first = block.tokens.get(1).and_then(|token| token.word().parse::<Ipv6Addr>().ok());
-    let ends = first.zip(values::prefix(&block.joined(2))).filter(|_| block.is("prefix6"));
-    let Some((mut from, last)) = ends.map(|(first, last)| (Some(first.to_bits()), last.last_bits())) else {
-        return;
-    };
+fn delegated_in(block: &Statement, subnet: Option<Prefix>, found: &mut BTreeSet<Prefix>) {
+    let subnet = if block.is("subnet6") { values::prefix(&block.joined(1)) } else { subnet };
+    block.inside().iter().for_each(|inner| delegated_in(inner, subnet, found));
+    let Some((first, last)) = delegated_by(block, subnet) else { return };
+    let (mut from, last) = (Some(first), last.last_bits());
     while let Some(first) = from.filter(|first| *first <= last) {
         let part =
             (0..=128).filter_map(|bits| Prefix::new(first, bits).ok()).find(|part| part.last_bits() <= last);
@@ -46,9 +62,10 @@ fn delegated_in(block: &Statement, found: &mut BTreeSet<Prefix>) {
 impl<'s> Conversion<'s> {
     /// Converts the declarations in a block. `link`: the link in which it lies.
     pub(super) fn declarations(&mut self, block: &'s Statement, scope: &Scope<'s>, link: Option<&str>) {
-        if block.is("subnet6") {
-            self.subnets.extend(values::prefix(&block.joined(1)).map(|prefix| (prefix, scope.clone())));
-        }
+        let subnet = block.is("subnet6").then(|| values::prefix(&block.joined(1))).flatten();
+        let scope = &scope.in_subnet(subnet);
+        self.subnets
+            .extend(subnet.zip(link).map(|(prefix, link)| (prefix, (scope.clone(), link.to_owned()))));
         // dhcpd tries the pools of a link in their order, and the ranges outside of pools last.
         let (ranges, others): (Vec<_>, Vec<_>) =
             block.inside().iter().partition(|inner| inner.is("range6") || inner.is("prefix6"));
@@ -56,7 +73,7 @@ impl<'s> Conversion<'s> {
             match (inner.words().first().map_or("", String::as_str), link) {
                 ("host", _) => self.declared.push((inner, scope.clone(), link.map(str::to_owned))),
                 ("shared-network" | "subnet6", None) => self.link(inner, scope),
-                ("subnet6", Some(_)) if inner.verdict.borrow().is_some() => {}
+                ("subnet6", Some(_)) if inner.verdict().is_some() => {}
                 ("group", _) | ("subnet6", Some(_)) => {
                     inner.take();
                     let scope = scope.of(inner, &self.definitions);
@@ -90,8 +107,9 @@ impl<'s> Conversion<'s> {
 
     fn link(&mut self, block: &'s Statement, around: &Scope<'s>) {
         let subnets = subnets_in(block);
-        let Some(&(first, on_link)) = subnets.first() else {
-            if block.verdict.borrow().is_none() {
+        let usable = subnets.iter().find(|(_, prefix)| !values::is_link_local(*prefix));
+        let Some(&(first, on_link)) = usable.or(subnets.first()) else {
+            if block.verdict().is_none() {
                 block.leave_out("it has no subnet6");
             }
             return;
@@ -112,8 +130,12 @@ impl<'s> Conversion<'s> {
             .collect();
         table.set("name", name.as_str());
         let (mut delegated, mut prefixes) = (BTreeSet::new(), Vec::new());
-        delegated_in(block, &mut delegated);
+        delegated_in(block, None, &mut delegated);
         for (subnet, prefix) in &subnets {
+            if values::is_link_local(*prefix) {
+                subnet.change(values::LINK_LOCAL);
+                continue;
+            }
             let parts = values::without(*prefix, &delegated);
             // If nothing is left, the check of the network says what overlaps.
             let parts = if parts.is_empty() { vec![*prefix] } else { parts };
@@ -130,7 +152,13 @@ impl<'s> Conversion<'s> {
         scope.write_options(&self.definitions, &mut table);
         let (place, pools) = (self.tables.len(), self.pools.len());
         self.tables.push(table);
-        self.links.push(name.clone());
+        // Fixed leases have these where the link has no pool of their kind.
+        if !scope.has_times_of(&self.global) {
+            let mut table = Table::new("[link.lifetimes]");
+            scope.write_times(["preferred", "valid"], &mut table);
+            self.tables.push(table);
+        }
+        self.links.insert(name.clone(), Link { scope: scope.clone(), lifetimes: [scope.lifetimes()].into() });
         for block in std::iter::once(block).chain(is_merged.then_some(first)) {
             let conditions = self.conditions(block, Some(&format!("link('{name}')")), &scope);
             self.of_conditions.extend(conditions);
@@ -139,9 +167,7 @@ impl<'s> Conversion<'s> {
         if self.pools.len() == pools {
             let idle = self.pool_names.give(&format!("{name}-idle"));
             first.change(format!("it has no range, and gets {idle}, which leases nothing"));
-            let mut table = Table::idle_pool(&idle, &name, on_link);
-            scope.write_times(TIMES, &mut table);
-            self.of_pools.push(scope.lifetimes());
+            let table = Table::idle_pool(&idle, &name, on_link, self.links.len());
             self.tables.push(table);
             self.pools.push(idle);
         }
@@ -160,7 +186,10 @@ impl<'s> Conversion<'s> {
         let ends: Option<Vec<Ipv6Addr>> = ends.split_whitespace().map(|end| end.parse().ok()).collect();
         let (key, bounds) = match (ends.as_deref(), length, range.is("range6")) {
             (Some([first, last]), None, true) => ("addresses", format!("{first}-{last}")),
-            (Some([first, last]), Some(_), false) => ("prefixes", format!("{first}-{last}")),
+            (Some([first, last]), Some(_), false) => {
+                let first = delegated_by(range, scope.subnet).map_or(*first, |(bits, _)| bits.into());
+                ("prefixes", format!("{first}-{last}"))
+            }
             (Some([_]), Some(_), true) => (
                 "addresses",
                 values::prefix(&text)
@@ -180,10 +209,12 @@ impl<'s> Conversion<'s> {
         table.set("link", link);
         table.set(key, bounds);
         length.filter(|_| key == "prefixes").into_iter().for_each(|bits| table.set("delegated_length", bits));
-        if !scope.has_times_of(&self.global) {
-            scope.write_times(TIMES, &mut table);
+        if let Some(link) = self.links.get_mut(link) {
+            if !scope.has_times_of(&link.scope) {
+                scope.write_times(["preferred_lifetime", "valid_lifetime"], &mut table);
+            }
+            link.lifetimes.insert(scope.lifetimes());
         }
-        self.of_pools.push(scope.lifetimes());
         scope.write_cache(&mut table);
         table.set("classes", classes.to_vec());
         self.of_places.extend(scope.vendors());

@@ -22,6 +22,7 @@ use leasehold_proto::words::Prefix;
 use super::draft::{Names, Table, comment, write_bounds};
 use super::report::Report;
 use super::{Arguments, Imported, finish};
+use crate::import::report::Judged;
 use options::Definitions;
 use scope::Scope;
 use syntax::{Statement, Token};
@@ -35,17 +36,18 @@ struct Conversion<'s> {
     /// Our names of classes by dhcpd's, and by the tests for who is let into a pool.
     class_of: BTreeMap<String, String>,
     guards: BTreeMap<String, String>,
-    /// The preferred and valid lifetimes of classes, and of pools.
+    /// The preferred and valid lifetimes of classes.
     of_classes: Vec<[u32; 2]>,
-    of_pools: Vec<[u32; 2]>,
+    /// By subnet, the class that gives its options to its hosts.
+    of_subnets: BTreeMap<Prefix, (String, Table)>,
     /// Links, pools and hosts.
     tables: Vec<Table>,
-    links: Vec<String>,
+    links: BTreeMap<String, links::Link<'s>>,
     pools: Vec<String>,
     hosts: Vec<&'s Statement>,
-    /// The hosts as they are declared, each with the scope and the link around it, and the scopes of the subnets.
+    /// The hosts as they are declared, each with the scope and the link around it, and scope and link of each subnet.
     declared: Vec<(&'s Statement, Scope<'s>, Option<String>)>,
-    subnets: BTreeMap<Prefix, Scope<'s>>,
+    subnets: BTreeMap<Prefix, (Scope<'s>, String)>,
     /// The vendors of which links and pools have options, and those of which each class and host has.
     of_places: BTreeSet<u32>,
     with_vendors: Vec<(&'s Statement, Vec<u32>)>,
@@ -82,7 +84,7 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
         of_conditions,
         guards,
         of_classes,
-        of_pools,
+        of_subnets,
         mut tables,
         links,
         pools,
@@ -90,13 +92,15 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
         ..
     } = conversion;
     if !of_classes.is_empty() {
-        let all = [of_classes, of_pools, vec![global.lifetimes()]].concat();
+        let of_pools = links.values().flat_map(|link| link.lifetimes.iter().copied());
+        let all = [of_classes, of_pools.collect(), vec![global.lifetimes()]].concat();
         let [preferred, valid] = [0, 1].map(|at| all.iter().map(|both| both[at]).collect::<Vec<_>>());
         write_bounds(&preferred, &valid, &mut lifetimes);
     }
     head.extend(
         [lifetimes, names(&root), options].into_iter().chain(classes).chain(of_conditions.into_iter().rev()),
     );
+    head.extend(of_subnets.into_values().map(|(_, class)| class));
     head.extend(guards.into_iter().map(|(test, name)| {
         let mut table = Table::new("[[class]]");
         table.set("name", name);
@@ -112,6 +116,12 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
     if !links.is_empty() {
         report.notes.push(
             "dhcpd finds the link of an interface by its addresses. Name it in each frontend's file"
+                .to_owned(),
+        );
+    }
+    if !hosts.is_empty() {
+        report.notes.push(
+            "dhcpd records no fixed leases. After the switch, give a host's address to another only once it has renewed"
                 .to_owned(),
         );
     }
@@ -135,9 +145,9 @@ impl<'s> Conversion<'s> {
             class_of: BTreeMap::new(),
             guards: BTreeMap::new(),
             of_classes: Vec::new(),
-            of_pools: Vec::new(),
+            of_subnets: BTreeMap::new(),
             tables: Vec::new(),
-            links: Vec::new(),
+            links: BTreeMap::new(),
             pools: Vec::new(),
             hosts: Vec::new(),
             declared: Vec::new(),

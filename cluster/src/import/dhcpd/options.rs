@@ -7,6 +7,7 @@ use leasehold_proto::v1;
 
 use super::syntax::{Statement, Token, number};
 use crate::import::draft::Table;
+use crate::import::report::Judged;
 use crate::import::values;
 
 const TOP: &str = "dhcp6";
@@ -130,9 +131,7 @@ impl Definitions {
                 _ => {}
             }
         }
-        for (statement, words) in
-            statements.iter().filter(|(statement, _)| statement.verdict.borrow().is_none())
-        {
+        for (statement, words) in statements.iter().filter(|(statement, _)| statement.verdict().is_none()) {
             let words: Vec<&str> = words.iter().map(String::as_str).collect();
             let [_, name, "code", code, "=", kind @ ..] = &words[..] else { continue };
             let (space, short) = name.split_once('.').unwrap_or(("dhcp", name));

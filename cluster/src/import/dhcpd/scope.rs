@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_proto::options::{catalogue, is_requestable};
 use leasehold_proto::v1::{DhcpOption, DhcpOptions};
+use leasehold_proto::words::Prefix;
 
 use super::options::Definitions;
 use super::syntax::{Statement, number};
 use crate::config::options_table;
 use crate::import::draft::{Table, lifetime};
-use crate::import::report::Verdict;
+use crate::import::report::{Judged, Verdict};
 
 /// dhcpd's defaults.
 const VALID_SECS: u32 = 43_200;
@@ -41,6 +42,8 @@ pub(super) struct Scope<'s> {
     /// The vendors of which it has an option that no table around it has.
     vendors: BTreeSet<u32>,
     comments: Vec<String>,
+    /// The subnet in which the block stands.
+    pub(super) subnet: Option<Prefix>,
     pub(super) valid: Said<'s>,
     pub(super) preferred: Said<'s>,
     timers: [Said<'s>; 2],
@@ -59,10 +62,10 @@ impl<'s> Scope<'s> {
             _ if block.is("class") || block.is("subclass") => Place::Class,
             _ => Place::Other,
         };
-        for statement in block.inside().iter().filter(|statement| statement.verdict.borrow().is_none()) {
+        for statement in block.inside().iter().filter(|statement| statement.verdict().is_none()) {
             scope.read(statement, place, definitions);
             // No scope differs from another in what the top of the file says.
-            let is_taken = matches!(*statement.verdict.borrow(), Some(Verdict::Taken | Verdict::Changed(_)));
+            let is_taken = matches!(statement.verdict(), Some(Verdict::Taken | Verdict::Changed(_)));
             scope.said.extend((is_taken && place != Place::Top).then_some(statement));
         }
         scope
@@ -148,7 +151,11 @@ impl<'s> Scope<'s> {
         self.vendors.iter().copied().collect()
     }
 
-    /// This scope of a subnet, with what the groups around a host say that are not around the subnet too.
+    pub(super) fn in_subnet(&self, subnet: Option<Prefix>) -> Self {
+        Self { subnet: subnet.or(self.subnet), ..self.clone() }
+    }
+
+    /// This scope of a subnet without its options, and what the blocks around a host say that are not around the subnet too.
     pub(super) fn under(&self, groups: &Self, definitions: &Definitions) -> Self {
         let shared = self
             .said
@@ -156,7 +163,8 @@ impl<'s> Scope<'s> {
             .zip(&groups.said)
             .take_while(|(one, other)| std::ptr::eq(**one, **other))
             .count();
-        let mut both = Self { comments: groups.comments.clone(), ..self.clone() };
+        let (options, vendors, comments) = (BTreeMap::new(), BTreeSet::new(), groups.comments.clone());
+        let mut both = Self { options, vendors, comments, ..self.clone() };
         groups.said[shared..].iter().for_each(|statement| both.read(statement, Place::Other, definitions));
         both
     }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use crate::config::Source;
-use crate::import::report::Verdict;
+use crate::import::report::{Judged, Verdict};
 
 const DEPTH_MAX: usize = 32;
 /// The most octets of all files together. Each file counts as at least [`FILE_LEN_MIN`].
@@ -74,6 +74,12 @@ pub(super) struct Statement {
     pub(super) verdict: RefCell<Option<Verdict>>,
 }
 
+impl Judged for Statement {
+    fn verdict_cell(&self) -> &RefCell<Option<Verdict>> {
+        &self.verdict
+    }
+}
+
 impl Statement {
     /// Its words in small letters, as dhcpd compares its keywords.
     pub(super) fn words(&self) -> Vec<String> {
@@ -91,34 +97,6 @@ impl Statement {
     /// Its tokens from one on, without spaces.
     pub(super) fn joined(&self, from: usize) -> String {
         self.tokens.iter().skip(from).map(Token::plain).collect()
-    }
-
-    pub(super) fn judge(&self, verdict: Verdict) {
-        let old = self.verdict.take();
-        self.verdict.replace(match (old, verdict) {
-            (Some(Verdict::Changed(old)), Verdict::Changed(new)) if !old.contains(&new) => {
-                Some(Verdict::Changed(format!("{old}; {new}")))
-            }
-            (old, new) => old.max(Some(new)),
-        });
-    }
-
-    pub(super) fn take(&self) {
-        self.judge(Verdict::Taken);
-    }
-
-    pub(super) fn change(&self, how: impl Into<String>) {
-        self.judge(Verdict::Changed(how.into()));
-    }
-
-    pub(super) fn leave_out(&self, why: impl Into<String>) {
-        self.judge(Verdict::LeftOut(why.into()));
-    }
-
-    /// Leaves it out, and returns nothing.
-    pub(super) fn refuse<T>(&self, why: impl Into<String>) -> Option<T> {
-        self.leave_out(why);
-        None
     }
 
     /// Takes its comments, and those inside it.

@@ -121,8 +121,27 @@ fn a_host_has_the_parameters_of_the_subnet_in_which_its_address_lies() {
             subnet6 2001:db8:1::/64 { default-lease-time 500; range6 2001:db8:1::/112; }
             subnet6 2001:db8:2::/64 { default-lease-time 600; option dhcp6.name-servers ::2; }
         }";
-    let host = network(&converted(text, None).unwrap()).hosts.remove(0);
-    assert_eq!((host.valid_lifetime_secs, host.options.unwrap().options[0].code), (600, 23));
+    let v1::Network { hosts, classes, .. } = network(&converted(text, None).unwrap());
+    assert_eq!((hosts[0].valid_lifetime_secs, &hosts[0].classes[0]), (600, &classes[0].name));
+    assert_eq!(classes[0].options.as_ref().unwrap().options[0].code, 23);
+}
+
+#[test]
+fn a_hosts_classes_go_before_its_subnet_and_the_block_around_it_before_both() {
+    let text = r#"class "efi" { match if known; option dhcp6.bootfile-url "class:"; default-lease-time 300; }
+        shared-network n {
+            subnet6 2001:db8:1::/64 { range6 2001:db8:1::/112; option dhcp6.bootfile-url "subnet:"; }
+            subnet6 fe80::/64 { }
+        }
+        subnet6 2001:db8:3::/64 { default-lease-time 600; range6 2001:db8:3::/112;
+            prefix6 2001:db8:3:: 2001:db8:3:9:: /64; }
+        subnet6 2001:db8:4::/64 { option dhcp6.name-servers ::4;
+            host away { hardware ethernet 2:0:0:0:0:2; fixed-address6 2001:db8:1::6; } }
+        host h { hardware ethernet 2:0:0:0:0:1; fixed-address6 2001:db8:1::5; }"#;
+    let v1::Network { hosts, classes, .. } = network(&converted(text, None).unwrap());
+    assert_eq!(hosts[0].options.as_ref().unwrap().options[0].code, 23);
+    assert_eq!((hosts[1].valid_lifetime_secs, &hosts[1].options), (0, &None));
+    assert_eq!((classes[0].name.as_str(), &classes[1].name), ("efi", &hosts[1].classes[0]));
 }
 
 #[test]
@@ -148,6 +167,8 @@ fn a_group_around_a_subnet_and_a_host_does_not_go_before_the_subnet() {
     let text = r#"group { option dhcp6.bootfile-url "group:";
         subnet6 2001:db8::/64 { default-lease-time 0700; option dhcp6.bootfile-url "subnet:"; range6 2001:db8::/112; }
         host h { hardware ethernet 2:0:0:0:0:1; fixed-prefix6 2001:db8:400::/56; } }"#;
-    let host = network(&converted(text, None).unwrap()).hosts.remove(0);
-    assert_eq!((host.valid_lifetime_secs, host.options), (0o700, None));
+    let v1::Network { mut hosts, links, .. } = network(&converted(text, None).unwrap());
+    let host = hosts.remove(0);
+    assert_eq!((host.valid_lifetime_secs, host.options), (0, None));
+    assert_eq!(links[0].lifetimes.unwrap().valid_secs, 0o700);
 }

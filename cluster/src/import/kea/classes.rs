@@ -9,6 +9,7 @@ use super::definitions::Definitions;
 use super::node::{Node, Scopes};
 use super::options::{OptionKey, key};
 use crate::import::draft::{Names, Table, lifetime};
+use crate::import::report::Judged;
 
 const GUARDS: [&str; 2] = ["client-class", "client-classes"];
 const ADDITIONAL: [&str; 2] = ["require-client-classes", "evaluate-additional-classes"];

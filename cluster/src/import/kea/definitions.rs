@@ -6,6 +6,7 @@ use leasehold_proto::v1;
 
 use super::node::Node;
 use crate::import::draft::Table;
+use crate::import::report::Judged;
 use crate::import::values;
 
 pub(super) const TOP: &str = "dhcp6";

@@ -1,10 +1,17 @@
 //! Makes hosts of Kea's reservations.
 
+use std::collections::BTreeSet;
+use std::net::Ipv6Addr;
+
+use leasehold_proto::words::Prefix;
+
 use super::Conversion;
 use super::classes::is_guarded;
 use super::lifetimes::Lifetimes;
+use super::links::Subnet;
 use super::node::{Node, Scopes, inherited};
 use crate::import::draft::Table;
+use crate::import::report::Judged;
 use crate::import::values;
 
 /// Whether Kea looks for the reservations of a subnet, and for global ones.
@@ -17,34 +24,100 @@ pub(super) fn looks_for(scopes: &Scopes<'_>) -> (bool, bool) {
     )
 }
 
-impl<'k> Conversion<'k> {
-    /// Converts the reservations of a subnet, or without a link those of the server. The first `inherited_len` scopes
-    /// have options and guards that the link does not have.
-    pub(super) fn hosts(&mut self, link: Option<&str>, scopes: &Scopes<'k>, inherited_len: usize) {
-        let is_used = if link.is_some() { looks_for(scopes).0 } else { self.global_hosts.contains(&true) };
-        if link.is_some() {
-            self.global_hosts.push(looks_for(scopes).1);
+/// The places of the global reservations that have a fixed address, by their first one.
+pub(super) fn global_by_address(server: &Node) -> BTreeSet<(Prefix, usize)> {
+    leave_out_hidden(server, server.list("reservations"));
+    let all = server.list("reservations").iter().enumerate();
+    all.filter_map(|(at, node)| Some((first_address(node)?, at))).collect()
+}
+
+fn first_address(reservation: &Node) -> Option<Prefix> {
+    let address = reservation.texts(&["ip-addresses"]).first()?.trim().parse::<Ipv6Addr>().ok()?;
+    Some(Prefix::address(address.to_bits()))
+}
+
+/// Leaves out the reservations by DUID that Kea never uses, since it finds one for the hardware address in that DUID.
+fn leave_out_hidden(server: &Node, reservations: &[Node]) {
+    let place = |key| server.list("host-reservation-identifiers").iter().position(|node| node.is(key));
+    let is_default = server.get("host-reservation-identifiers").is_none();
+    if !is_default
+        && place("hw-address").is_none_or(|hardware| place("duid").is_some_and(|duid| duid < hardware))
+    {
+        return;
+    }
+    let octets = |node: &Node, key| values::binary(node.text(key)?);
+    let hardware: BTreeSet<Vec<u8>> =
+        reservations.iter().filter_map(|node| octets(node, "hw-address")).collect();
+    for node in reservations {
+        if let Some([0, 1, _, _, _, _, _, _, address @ ..] | [0, 3, _, _, address @ ..]) =
+            octets(node, "duid").as_deref()
+            && hardware.contains(address)
+        {
+            node.leave_out("Kea gives this client the reservation for the hardware address in its DUID");
         }
-        for node in scopes[0].list("reservations").iter().filter(|node| node.verdict().is_none()) {
-            if !is_used {
-                node.leave_out("Kea is told not to look for reservations in this place");
-            } else if let Some(table) = self.host(link, node, scopes, inherited_len) {
-                if link.is_none() && self.global_hosts.contains(&false) {
-                    node.change("the host is known also in the subnets that have no global reservations");
-                }
-                self.hosts.push(node);
-                self.tables.push(table);
+    }
+}
+
+/// The link of a host, and the subnet from which it inherits.
+#[derive(Clone, Copy)]
+pub(super) struct Home<'h, 'k> {
+    pub(super) link: &'h str,
+    pub(super) subnet: &'h Subnet<'k>,
+    /// So many of the subnet's scopes have options and guards that the link does not have.
+    pub(super) inherited_len: usize,
+    /// Whether the subnets of the link differ in their lifetimes.
+    pub(super) has_own_times: bool,
+    pub(super) is_only_subnet: bool,
+}
+
+impl<'k> Conversion<'k> {
+    /// Converts the reservations of a subnet, and the global ones that can only be served there.
+    pub(super) fn hosts(&mut self, home: Home<'_, 'k>) {
+        let (own, global) = (home.subnet.scopes[0].list("reservations"), self.server.list("reservations"));
+        let (looks_for_own, looks_for_global) = looks_for(&home.subnet.scopes);
+        self.global_hosts.push(looks_for_global);
+        leave_out_hidden(self.server, own);
+        for node in own {
+            self.add_host(node, Some(home), looks_for_own);
+        }
+        let on_link = home.subnet.prefix;
+        let inside =
+            self.global_by_address.range((on_link, 0)..=(Prefix::address(on_link.last_bits()), usize::MAX));
+        let places: Vec<usize> = if home.is_only_subnet {
+            (0..global.len()).collect()
+        } else {
+            inside.map(|(_, at)| *at).collect()
+        };
+        for at in places.into_iter().filter(|_| looks_for_global) {
+            self.add_host(&global[at], Some(home), true);
+        }
+    }
+
+    /// Converts the global reservations that no subnet has taken.
+    pub(super) fn other_global_hosts(&mut self) {
+        for node in self.server.list("reservations").iter().filter(|node| node.verdict().is_none()) {
+            self.add_host(node, None, self.global_hosts.contains(&true));
+            if self.global_hosts.contains(&false) {
+                node.change("the host is known also in the subnets that have no global reservations");
             }
         }
     }
 
-    fn host(
-        &mut self,
-        link: Option<&str>,
-        node: &'k Node,
-        scopes: &Scopes<'k>,
-        inherited_len: usize,
-    ) -> Option<Table> {
+    fn add_host(&mut self, node: &'k Node, home: Option<Home<'_, 'k>>, is_used: bool) {
+        if node.verdict().is_some() {
+            return;
+        }
+        if !is_used {
+            node.leave_out("Kea is told not to look for reservations in this place");
+        } else if let Some(table) = self.host(node, home) {
+            node.take();
+            self.hosts.push(node);
+            self.tables.push(table);
+        }
+    }
+
+    fn host(&mut self, node: &'k Node, home: Option<Home<'_, 'k>>) -> Option<Table> {
+        let scopes = home.map_or_else(|| vec![self.server], |home| home.subnet.scopes.clone());
         let known_by = [("duid", "duid"), ("hw-address", "link_layer")];
         let Some((key, text)) = known_by.iter().find_map(|(theirs, ours)| Some((*ours, node.text(theirs)?)))
         else {
@@ -58,17 +131,26 @@ impl<'k> Conversion<'k> {
             "name",
             self.host_names.give(&hostname.map_or_else(|| identity.replace(':', ""), str::to_owned)),
         );
-        link.into_iter().for_each(|link| table.set("link", link));
+        home.into_iter().for_each(|home| table.set("link", home.link));
         table.set(key, identity);
         table.set("addresses", node.texts(&["ip-addresses"]));
         table.set("prefixes", node.texts(&["prefixes"]));
-        hostname.into_iter().for_each(|name| table.set("hostname", super::names::of_host(name, scopes)));
-        let lacks_pool = !node.list("prefixes").is_empty() && scopes[0].list("pd-pools").is_empty();
-        if inherited_len > 0 || link.is_some() && lacks_pool {
-            Lifetimes::of(scopes).write_for_host(&mut table);
-            if self.server.list("client-classes").iter().any(|class| class.get("valid-lifetime").is_some()) {
-                node.change("its fixed leases have the lifetimes of its subnet, whatever its classes say");
-            }
+        hostname.into_iter().for_each(|name| table.set("hostname", super::names::of_host(name, &scopes)));
+        let counts = ["ip-addresses", "prefixes"].map(|key| node.list(key).len());
+        if counts.iter().any(|count| *count > 1) {
+            node.change("an IA gets all that is reserved of its kind, and from Kea one");
+        }
+        // A lease of a pool brings the subnet's options and lifetimes by itself.
+        let home = home.filter(|_| counts != [0, 0]);
+        if home.is_some_and(|home| home.has_own_times) {
+            Lifetimes::of(&scopes).write_for_host(&mut table);
+            node.change("its fixed leases have its subnet's lifetimes whatever its classes say, and T1 and T2 of a pool of the link");
+        }
+        let inherited_len = home.map_or(0, |home| home.inherited_len);
+        let has_options = |node: &Node| !node.list("option-data").is_empty();
+        let mut pools = ["pools", "pd-pools"].into_iter().flat_map(|key| scopes[0].list(key));
+        if scopes[..inherited_len].iter().any(|scope| has_options(scope)) && pools.any(has_options) {
+            node.change("the host has the options of its subnet, and these go before those of a pool");
         }
         if is_guarded(&scopes[..inherited_len]) {
             node.change(
@@ -77,9 +159,13 @@ impl<'k> Conversion<'k> {
         }
         let classes = node.texts(&["client-classes"]).into_iter().map(|name| self.classes.name(name));
         table.set("classes", classes.collect::<Vec<_>>());
-        let options = self.definitions.options(&[&[node], scopes].concat(), 1 + inherited_len);
+        let options = self.definitions.options(&[&[node], &scopes[..]].concat(), 1 + inherited_len);
         self.definitions.write(options, &[node], &mut table);
-        table.comments = [scopes[0].get("reservations")?.comments.take(), node.take_comments()].concat();
+        table.comments = [
+            scopes[0].get("reservations").map(|list| list.comments.take()).unwrap_or_default(),
+            node.take_comments(),
+        ]
+        .concat();
         Some(table)
     }
 }

@@ -69,7 +69,7 @@ impl Lifetimes {
         said.reduce(f64::min)
     }
 
-    /// A host outside the pools would otherwise have those of its link's first pool of that kind, or the server's.
+    /// A host outside the pools would otherwise have those of its link's first pool of that kind, or the link's.
     pub(super) fn write_for_host(self, table: &mut Table) {
         table.set("preferred_lifetime", lifetime(self.preferred_secs));
         table.set("valid_lifetime", lifetime(self.valid_secs));

@@ -3,15 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
 
-use leasehold_proto::options::octets_text;
 use leasehold_proto::words::Prefix;
 
 use super::Conversion;
+use super::chosen::Chosen;
 use super::classes::is_guarded;
+use super::hosts::Home;
+use super::lifetimes::Lifetimes;
 use super::names;
 use super::node::{Node, inherited};
-use super::pools::delegated_in;
 use crate::import::draft::Table;
+use crate::import::report::Judged;
 use crate::import::values;
 
 pub(super) struct Subnet<'k> {
@@ -21,10 +23,11 @@ pub(super) struct Subnet<'k> {
 }
 
 /// What Kea chooses a subnet by, beside its prefix: a key and its value.
-type Selector<'k> = (&'static str, &'k str);
+pub(super) type Selector<'k> = (&'static str, &'k str);
 
 impl<'k> Subnet<'k> {
     fn read(scopes: Vec<&'k Node>) -> Option<Self> {
+        scopes[0].number("id");
         let prefix = scopes[0].text("subnet").and_then(values::prefix);
         Some(Self {
             prefix: prefix.or_else(|| scopes[0].refuse("it has no IPv6 prefix in `subnet`"))?,
@@ -38,7 +41,7 @@ impl<'k> Subnet<'k> {
     }
 
     /// Each selector, and the parameter that has it.
-    fn selectors(&self) -> Vec<(Selector<'k>, &'k Node)> {
+    pub(super) fn selectors(&self) -> Vec<(Selector<'k>, &'k Node)> {
         let mut selectors = Vec::new();
         for scope in self.own() {
             for key in ["interface", "interface-id"] {
@@ -55,7 +58,11 @@ impl<'k> Subnet<'k> {
     }
 
     /// Its prefix without what is delegated, which Kea allows inside it. Here that would be on the link and behind a router.
-    fn on_link(&self, delegated: &BTreeSet<Prefix>) -> Vec<String> {
+    pub(super) fn on_link(&self, delegated: &BTreeSet<Prefix>) -> Vec<String> {
+        if values::is_link_local(self.prefix) {
+            self.scopes[0].change_key("subnet", values::LINK_LOCAL);
+            return Vec::new();
+        }
         let parts = values::without(self.prefix, delegated);
         if parts != [self.prefix] {
             self.scopes[0].change_key("subnet", values::DELEGATED);
@@ -97,22 +104,38 @@ pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
         links.resize_with(links.len().max(at + 1), Vec::new);
         links[at].extend(subnets);
     }
+    join_by_relays(&mut links);
     links.retain(|subnets| !subnets.is_empty());
     links
+}
+
+/// Joins a link to the one in which the address of its `relay` lies. That link-address can choose only one link.
+fn join_by_relays(links: &mut [Vec<Subnet<'_>>]) {
+    let mut chosen = Chosen::of(links);
+    for at in 0..links.len() {
+        let relays = links[at].iter().flat_map(Subnet::selectors).filter(|((key, _), _)| *key == "relay");
+        let mut others = relays.filter_map(|((_, value), node)| {
+            Some((chosen.link_of(Prefix::address(value.parse::<Ipv6Addr>().ok()?.to_bits()))?, node))
+        });
+        if let Some((other, node)) = others.find(|(other, _)| *other != at) {
+            node.change("its address lies in another subnet, so both are one link, and clients are served from the pools of both");
+            let joining = std::mem::take(&mut links[at]);
+            chosen.add(other, &joining);
+            links[other].extend(joining);
+        }
+    }
 }
 
 impl<'k> Conversion<'k> {
     /// Converts all links, with their pools and hosts.
     pub(super) fn links(&mut self, links: &[Vec<Subnet<'k>>]) {
-        let prefixes =
-            links.iter().enumerate().flat_map(|(at, subnets)| subnets.iter().map(move |s| (s.prefix, at)));
-        let mut chosen = Chosen { prefixes: prefixes.collect(), selectors: BTreeMap::new() };
+        let mut chosen = Chosen::of(links);
         for (at, subnets) in links.iter().enumerate() {
-            self.link(at, subnets, &mut chosen);
+            self.link(at, subnets, links.len() == 1, &mut chosen);
         }
     }
 
-    fn link(&mut self, at: usize, subnets: &[Subnet<'k>], chosen: &mut Chosen<'k>) {
+    fn link(&mut self, at: usize, subnets: &[Subnet<'k>], is_only_link: bool, chosen: &mut Chosen<'k>) {
         let first = &subnets[0];
         let network =
             subnets.iter().filter_map(|subnet| subnet.own().get(1)?.text("name")).reduce(|first, _| first);
@@ -162,74 +185,27 @@ impl<'k> Conversion<'k> {
         if subnets.len() > 1 && subnets.iter().any(|subnet| is_guarded(&subnet.own()[..1])) {
             first.scopes[0].change("a client that one subnet of its link does not admit is served from the others, which Kea does only if `relay` or `interface` chooses them");
         }
+        // Fixed leases have these where the link has no pool of their kind.
+        let times = Lifetimes::of(&first.scopes);
+        if times != self.lifetimes {
+            let mut table = Table::new("[link.lifetimes]");
+            times.write(["preferred", "valid"], first.scopes[0], &mut table);
+            self.tables.push(table);
+        }
+        let has_own_times = subnets.iter().any(|subnet| Lifetimes::of(&subnet.scopes) != times);
+        let is_only_subnet = is_only_link && subnets.len() == 1;
         let pools = self.pools.len();
         for subnet in subnets {
             let inherited_len = of_pools.min(subnet.own().len());
-            self.pools(&name, subnet, inherited_len);
-            self.hosts(Some(&name), &subnet.scopes, inherited_len);
+            let home = Home { link: &name, subnet, inherited_len, has_own_times, is_only_subnet };
+            self.pools(home);
+            self.hosts(home);
         }
         if self.pools.len() == pools {
-            self.idle_pool(&name, first);
+            self.idle_pool(&name, first, at);
         }
         let rest =
             subnets.iter().flat_map(|subnet| subnet.own().last()).flat_map(|scope| scope.take_comments());
         self.tables[place].comments.extend(rest);
-    }
-}
-
-/// What chooses which link.
-struct Chosen<'k> {
-    prefixes: BTreeMap<Prefix, usize>,
-    selectors: BTreeMap<Selector<'k>, usize>,
-}
-
-impl<'k> Chosen<'k> {
-    fn link_of(&self, address: Prefix) -> Option<usize> {
-        (1..=128).find_map(|bits| self.prefixes.get(&Prefix::containing(address.bits(), bits).ok()?).copied())
-    }
-
-    fn write(&mut self, at: usize, name: &str, subnets: &[Subnet<'k>], table: &mut Table) {
-        let delegated: BTreeSet<Prefix> =
-            subnets.iter().flat_map(|subnet| delegated_in(subnet.scopes[0])).collect();
-        let mut prefixes: Vec<String> =
-            subnets.iter().flat_map(|subnet| subnet.on_link(&delegated)).collect();
-        let mut select = Vec::new();
-        for (selector @ (key, value), node) in subnets.iter().flat_map(Subnet::selectors) {
-            let (earlier, relay) = (self.selectors.get(&selector).copied(), value.parse::<Ipv6Addr>());
-            self.selectors.entry(selector).or_insert(at);
-            let mut by = |key: &str, value: String| {
-                select.push(toml::Table::from_iter([(key.to_owned(), value.into())]))
-            };
-            match (key, relay) {
-                _ if earlier.is_some_and(|earlier| earlier != at) => {
-                    node.change(format!("{value} chooses an earlier link, as in Kea"));
-                }
-                ("interface", _) => {
-                    node.change(format!("write link = \"{name}\" for this interface in each frontend's file"))
-                }
-                _ if earlier.is_some() => {}
-                ("interface-id", _) => by("interface_id", octets_text(value.as_bytes())),
-                (_, Err(_)) => node.leave_out(format!("`{value}` is no IPv6 address")),
-                (_, Ok(relay)) => match self.link_of(Prefix::address(relay.to_bits())) {
-                    Some(link) if link == at => {}
-                    None if !relay.is_unicast_link_local() => {
-                        node.change(format!(
-                            "{relay}/128 is a prefix of the link, so that this link-address chooses it"
-                        ));
-                        prefixes.push(format!("{relay}/128"));
-                    }
-                    _ => {
-                        node.change(format!("{relay} is compared with the address from which a relay sends, not with its link-address"));
-                        by("relay", relay.to_string());
-                    }
-                },
-            }
-        }
-        table.set_with(
-            "prefixes",
-            prefixes,
-            subnets.iter().flat_map(|s| s.scopes[0].comments_of("subnet")).collect(),
-        );
-        table.set("select", select);
     }
 }

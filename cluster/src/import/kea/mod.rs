@@ -3,6 +3,7 @@
 //! `json` reads the file into `node`s. Whoever reads a parameter from a node counts it as taken, and may say that it is
 //! changed or left out. At the end `verdicts` goes through all nodes, so that none is passed over in silence.
 
+mod chosen;
 mod classes;
 pub(crate) mod database;
 mod definitions;
@@ -19,12 +20,16 @@ mod stored_hosts;
 pub(crate) mod subnets;
 mod verdicts;
 
+use std::collections::BTreeSet;
+
 use leasehold_proto::expression::kea_names;
 use leasehold_proto::options::catalogue;
+use leasehold_proto::words::Prefix;
 
 use super::draft::{Names, Table, comment};
 use super::report::Report;
 use super::{Arguments, Imported, finish, values};
+use crate::import::report::Judged;
 use classes::Classes;
 use definitions::Definitions;
 use lifetimes::Lifetimes;
@@ -32,6 +37,10 @@ use node::Node;
 
 /// The option that Kea always takes from relays.
 const ERP_LOCAL_DOMAIN: u16 = 65;
+
+const BY_HARDWARE: &str = "a host's hardware address is that which a relay tells (option 79), else that in the link-local address \
+    or the DUID. Kea looks into the DUID first, and also into Remote-Id and DOCSIS options. Run `leasehold shadow` to find clients \
+    for which that matters, and write their `duid` or `remote_id`";
 
 struct Conversion<'k> {
     server: &'k Node,
@@ -50,6 +59,7 @@ struct Conversion<'k> {
     hosts: Vec<&'k Node>,
     /// For each subnet, whether global reservations count in it.
     global_hosts: Vec<bool>,
+    global_by_address: BTreeSet<(Prefix, usize)>,
 }
 
 pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
@@ -72,12 +82,16 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
         pools: Vec::new(),
         hosts: Vec::new(),
         global_hosts: Vec::new(),
+        global_by_address: hosts::global_by_address(server),
     };
     let preference = conversion.definitions.preference(server);
     let links = links::group(server);
     head.extend(conversion.globals(&links));
     conversion.links(&links);
-    conversion.hosts(None, &[server], 0);
+    conversion.other_global_hosts();
+    if conversion.hosts.iter().any(|host| host.get("hw-address").is_some()) {
+        report.notes.push(BY_HARDWARE.to_owned());
+    }
     let relationship = conversion.relationship(arguments, preference, &mut report);
     let Conversion { classes, definitions, mut tables, hosts, .. } = conversion;
     head.extend(classes.tables(server, &definitions));
@@ -126,8 +140,7 @@ impl Conversion<'_> {
                     format!("relays may not supply {barred:?}, which the protocol itself uses"),
                 );
             }
-            let codes: std::collections::BTreeSet<u32> =
-                codes.into_iter().chain([ERP_LOCAL_DOMAIN]).map(u32::from).collect();
+            let codes: BTreeSet<u32> = codes.into_iter().chain([ERP_LOCAL_DOMAIN]).map(u32::from).collect();
             server.set_with("relay_supplied", Vec::from_iter(codes), self.server.comments_of(key));
         }
         self.lifetimes.write(["preferred", "valid"], self.server, &mut lifetimes);

@@ -3,6 +3,7 @@
 use super::links::Subnet;
 use super::node::{Node, Scopes, inherited};
 use crate::import::draft::Table;
+use crate::import::report::Judged;
 
 #[derive(PartialEq)]
 struct Names<'k> {

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use crate::import::report::Verdict;
+use crate::import::report::{Judged, Verdict};
 
 #[derive(Debug)]
 pub(super) struct Node {
@@ -22,10 +22,21 @@ pub(super) enum Json {
     Map(Vec<(String, Node)>),
 }
 
+impl Judged for Node {
+    fn verdict_cell(&self) -> &RefCell<Option<Verdict>> {
+        &self.verdict
+    }
+}
+
 impl Node {
     pub(super) fn get(&self, key: &str) -> Option<&Self> {
         let Json::Map(members) = &self.value else { return None };
         members.iter().find(|(name, _)| name == key).map(|(_, node)| node)
+    }
+
+    /// Whether it is this text. It does not count as taken.
+    pub(super) fn is(&self, text: &str) -> bool {
+        matches!(&self.value, Json::Scalar(value) if value == text)
     }
 
     /// The elements of the list under a key.
@@ -76,37 +87,6 @@ impl Node {
             }
         }
         texts
-    }
-
-    pub(super) fn verdict(&self) -> Option<Verdict> {
-        self.verdict.borrow().clone()
-    }
-
-    pub(super) fn judge(&self, verdict: Verdict) {
-        let both = match (self.verdict(), verdict) {
-            (Some(Verdict::Changed(old)), Verdict::Changed(new)) if !old.contains(&new) => {
-                Verdict::Changed(format!("{old}; {new}"))
-            }
-            (Some(old @ Verdict::Changed(_)), Verdict::Changed(_)) | (Some(old @ Verdict::LeftOut(_)), _) => {
-                old
-            }
-            (old, new) => old.unwrap_or(Verdict::Taken).max(new),
-        };
-        *self.verdict.borrow_mut() = Some(both);
-    }
-
-    pub(super) fn change(&self, how: impl Into<String>) {
-        self.judge(Verdict::Changed(how.into()));
-    }
-
-    pub(super) fn leave_out(&self, why: impl Into<String>) {
-        self.judge(Verdict::LeftOut(why.into()));
-    }
-
-    /// Leaves it out, and returns nothing.
-    pub(super) fn refuse<T>(&self, why: impl Into<String>) -> Option<T> {
-        self.leave_out(why);
-        None
     }
 
     /// Notes a change of the parameter under a key, if there is one.

@@ -9,6 +9,7 @@ use super::definitions::{Definition, Definitions, TOP, enterprise, space};
 use super::node::{Node, Scopes};
 use crate::config::options_table;
 use crate::import::draft::Table;
+use crate::import::report::Judged;
 use crate::import::values;
 
 const PREFERENCE: u16 = 7;

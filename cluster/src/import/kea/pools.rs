@@ -5,18 +5,19 @@ use std::net::Ipv6Addr;
 use leasehold_proto::words::Prefix;
 
 use super::Conversion;
+use super::hosts::Home;
 use super::lifetimes::Lifetimes;
 use super::links::Subnet;
 use super::node::{Node, inherited};
 use crate::import::draft::{Table, lifetime};
+use crate::import::report::Judged;
 use crate::import::values;
 
 /// Kea's default, and ours.
 const QUARANTINE_SECS: u32 = 86_400;
 
 impl<'k> Conversion<'k> {
-    /// The first `inherited_len` scopes of the subnet have options and guards that its link does not have.
-    pub(super) fn pools(&mut self, link: &str, subnet: &Subnet<'k>, inherited_len: usize) {
+    pub(super) fn pools(&mut self, Home { link, subnet, inherited_len, has_own_times, .. }: Home<'_, 'k>) {
         let (node, lifetimes) = (subnet.scopes[0], Lifetimes::of(&subnet.scopes));
         // Its options are judged even if no pool and no host gets them.
         self.definitions.options(&subnet.scopes, inherited_len);
@@ -41,7 +42,7 @@ impl<'k> Conversion<'k> {
                     pool.leave_out(why);
                     continue;
                 }
-                if lifetimes != self.lifetimes {
+                if has_own_times {
                     lifetimes.write(["preferred_lifetime", "valid_lifetime"], node, &mut table);
                 }
                 lifetimes
@@ -75,14 +76,9 @@ impl<'k> Conversion<'k> {
         }
     }
 
-    pub(super) fn idle_pool(&mut self, link: &str, subnet: &Subnet<'k>) {
+    pub(super) fn idle_pool(&mut self, link: &str, subnet: &Subnet<'k>, place: usize) {
         let name = self.pool_names.give(&format!("{link}-idle"));
-        let mut table = Table::idle_pool(&name, link, subnet.prefix);
-        Lifetimes::of(&subnet.scopes).write(
-            ["preferred_lifetime", "valid_lifetime"],
-            subnet.scopes[0],
-            &mut table,
-        );
+        let table = Table::idle_pool(&name, link, subnet.prefix, place);
         subnet.scopes[0].change(format!("it has no pool, and gets {name}, which leases nothing"));
         self.tables.push(table);
         self.pools.push((true, name));

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::database::{Database, Dialect};
 use super::node::{Json, Node};
 use super::{server_of, subnets};
+use crate::import::report::Judged;
 use crate::import::values;
 
 /// The keys of a reservation for Kea's numbers of identifiers.

@@ -1,7 +1,7 @@
 //! Collects the verdicts on Kea's parameters, and has the reasons for those that a network file has no place for.
 
 use super::node::{Json, Node};
-use crate::import::report::{Entry, Verdict};
+use crate::import::report::{Entry, Judged, Verdict};
 
 /// Parameters, and why they are left out. A `*` stands for any end.
 const LEFT_OUT: &[(&str, &str)] = &[

@@ -131,8 +131,8 @@ async fn send(arguments: &Arguments, access: &StoreAccess, found: &Found) -> Res
                 ImportChange::Known => summary.known += 1,
                 ImportChange::Fixed => summary.fixed += 1,
                 ImportChange::PerhapsFixed => summary.perhaps_fixed += 1,
-                ImportChange::Ended => summary.withdrawn += 1,
-                ImportChange::Over => summary.ended += 1,
+                ImportChange::Withdrawn => summary.withdrawn += 1,
+                ImportChange::Ended => summary.ended += 1,
                 ImportChange::Refused | ImportChange::Unspecified => {
                     let lease = Some(lease.prefix.to_string());
                     summary.refused.push(Refusal { place: place(*at), lease, reason: result.refusal });
