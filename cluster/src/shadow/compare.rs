@@ -82,8 +82,7 @@ impl Comparison<'_, '_> {
 
     /// The client's classes, as a clause.
     pub(super) fn classes(&self) -> String {
-        let names: Vec<&str> =
-            self.event.notes.iter().filter_map(|note| note.strip_prefix("class ")).collect();
+        let names = &self.event.classes;
         match names[..] {
             _ if self.network.classes.is_empty() => String::new(),
             [] => "; the client is in no class".to_owned(),
@@ -200,8 +199,14 @@ impl Comparison<'_, '_> {
             || prefixes[0].symmetric_difference(&prefixes[1]).any(matters)
         {
             return self.differ(about, ias.map(told), |this| {
-                let refusal =
-                    this.event.notes.iter().find_map(|note| note.strip_prefix(&format!("IAID {iaid}: ")));
+                let is_it = |ia: &&v1::TraceIa| ia.iaid == iaid && ia.kind.try_into() == Ok(kind);
+                let refusal = this
+                    .event
+                    .answered
+                    .iter()
+                    .find(is_it)
+                    .map(|ia| &*ia.refusal)
+                    .filter(|why| !why.is_empty());
                 let [live, ours] = sources.map(|all| Vec::from_iter(all).join(" and "));
                 let live = if live.is_empty() {
                     "the live server gives none".to_owned()
@@ -257,7 +262,9 @@ impl Comparison<'_, '_> {
             return format!("a fixed lease has those of its host, or of its pool or link{}", self.classes());
         };
         let (name, lacks) = (&pool.name, live.valid_secs.abs_diff(ours.valid_secs));
-        if ours.valid_secs < live.valid_secs && ours.valid_secs == pool.mclt.to_wire() {
+        if ours.valid_secs == pool.mclt.to_wire()
+            && (ours.valid_secs < live.valid_secs || pool.mclt != pool.valid)
+        {
             format!("{FIRST_LEASE} of pool {name}; the first renewal has the whole lifetime")
         } else if lacks > 0
             && live.preferred_secs.abs_diff(ours.preferred_secs).abs_diff(lacks) <= 1

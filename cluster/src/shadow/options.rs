@@ -105,14 +105,9 @@ impl Comparison<'_, '_> {
     fn place(&self, code: u16) -> Option<String> {
         let (network, event) = (self.network, self.event);
         let has = |options: &Options| options.iter().any(|option| option.code == code);
-        let noted =
-            |prefix: &'static str| event.notes.iter().filter_map(move |note| note.strip_prefix(prefix));
-        let mut hosts = noted("the client is host `")
-            .filter_map(|name| self.machine.host_named(name.trim_end_matches('`')));
-        let class = network.classes.iter().find(|class| {
-            has(&class.options)
-                && event.tests.iter().any(|test| test.starts_with(&format!("{}: yes", class.name)))
-        });
+        let host = self.machine.host_named(&event.host).filter(|host| has(&host.settings().options));
+        let class =
+            network.classes.iter().find(|class| has(&class.options) && event.classes.contains(&class.name));
         let leased = || event.answered.iter().flat_map(|ia| &ia.leases);
         let pool = network
             .pools
@@ -120,7 +115,7 @@ impl Comparison<'_, '_> {
             .find(|pool| has(&pool.options) && leased().any(|lease| lease.pool == pool.name));
         let link = network.link_named(&event.link).filter(|link| has(&link.options));
         let places = [
-            hosts.any(|host| has(&host.settings().options)).then(|| "the client's host".to_owned()),
+            host.map(|_| "the client's host".to_owned()),
             class.map(|class| format!("class {}", class.name)),
             pool.map(|pool| format!("pool {}", pool.name)),
             link.map(|link| format!("link {}", link.name)),

@@ -180,7 +180,7 @@ impl<'e, S: ReplySink> Desk<'e, S> {
         let topology = location.topology;
         let host = host::find(self.leases, location.link(), sender)?;
         if let Some(host) = &host {
-            self.trace.note(|| format!("the client is host `{}`", host.name));
+            self.trace.tell(|event| traced::host(event, &host.name));
         }
         let (network, link, interfaces) = (topology.network(), location.link(), self.local.interfaces());
         let standing = Standing { network, interfaces, link, host: host.as_deref(), leased: None };

@@ -29,6 +29,8 @@ const STRUCTURE: [u16; 6] =
 /// The octets that the tests of all classes may take in an event. Why 16 KiB: a second's events fit into one message.
 const TESTS_LEN_MAX: usize = 16 << 10;
 const MORE_TESTS: &str = "later classes are not shown";
+/// At most this many of a client's classes are named in an event.
+const CLASSES_MAX: usize = 128;
 /// How many tests of an expression are shown, and in how many characters. The last ones decide.
 const PARTS_MAX: usize = 12;
 const TEST_CHARS_MAX: usize = 1200;
@@ -63,6 +65,12 @@ pub(super) fn link(event: &mut TraceEvent, link: &Link, by: LinkBy) {
     by.name().clone_into(&mut event.link_by);
 }
 
+/// Notes which host the client is.
+pub(super) fn host(event: &mut TraceEvent, name: &str) {
+    name.clone_into(&mut event.host);
+    add_note(event, format!("the client is host `{name}`"));
+}
+
 /// Notes the classes to which the client belongs.
 pub(super) fn classes(event: &mut TraceEvent, network: &Network, classes: &Classes) {
     for at in classes {
@@ -79,6 +87,9 @@ pub(super) fn class(
     (is_named, failed): (bool, Option<&ClientTest>),
     mut parts: Vec<String>,
 ) {
+    if is_member && event.classes.len() < CLASSES_MAX && !event.classes.contains(&class.name) {
+        event.classes.push(class.name.clone());
+    }
     if event.tests.iter().map(String::len).sum::<usize>() >= TESTS_LEN_MAX {
         if event.tests.last().is_some_and(|last| last != MORE_TESTS) {
             event.tests.push(MORE_TESTS.to_owned());
@@ -230,6 +241,7 @@ fn ia_told(
         }
     };
     v1::TraceIa {
+        refusal: ia.refusal.map(|refusal| why_none(refusal).to_string()).unwrap_or_default(),
         kind: kind_number(ia.kind),
         iaid: ia.iaid,
         leases: ia.lines.iter().map(lease).collect(),

@@ -10,6 +10,7 @@ mod acceptors;
 mod adoption;
 mod api;
 mod bounds;
+mod ending;
 mod events;
 mod fixed;
 mod fullness;

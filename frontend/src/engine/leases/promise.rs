@@ -1,9 +1,9 @@
-//! Giving, extending and ending leases: where R1, R3, R4, R5 and R9 meet. Every change is recorded and queued for the
+//! Giving and extending leases: where R1, R3, R4 and R5 meet. Every change is recorded and queued for the
 //! store before the caller can tell the client anything.
 
 use super::new_lease::NewLease;
 use super::ranges::Vacancy;
-use super::records::{LeaseUse, NewHolding, Record};
+use super::records::{NewHolding, Record};
 use super::{Given, IaRef, Leases, NoLease, Wanted};
 use leasehold_proto::lease::{LeaseExtra, LeaseState, UpdateKind};
 use leasehold_proto::lifetimes::{Desired, LifetimeWish, Promise, promise};
@@ -11,7 +11,6 @@ use leasehold_proto::pool::{Pool, Timers};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::words::{BindingKey, Duid, PoolId, Prefix};
-use smallvec::SmallVec;
 use std::sync::Arc;
 
 impl Leases {
@@ -168,76 +167,6 @@ impl Leases {
             _ => known.preferred,
         };
         Some(Given { prefix, preferred: preferred.min(left), valid: left, timers: Timers::default() })
-    }
-
-    /// Releases a lease for its client. False if the lease is not this IA's, or if the session was closed.
-    pub fn release(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
-        self.end(now, ia, prefix, UpdateKind::Release)
-    }
-
-    /// Puts an address into quarantine, because its client found it in use by somebody else. If the client already has
-    /// as many addresses there as its limit allows (SEC-02), the lease is only released, and the client does not get
-    /// this address again. False if the lease is not this IA's, or if the session was closed.
-    pub fn decline(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
-        let limit = self.network.limits_of(ia).declines_per_client;
-        let is_held = self.version_of(ia, prefix).is_some();
-        if is_held
-            && let Some(pool) = self.network.pool_of(prefix)
-            && let Some(ranges) = self.ranges.pool(pool.id)
-        {
-            ranges.demand.found_taken();
-        }
-        if is_held && self.records.counts_of_client(ia).is_some_and(|leases| leases.declined() >= limit) {
-            self.counts.declines_over_limit += 1;
-            let has_ended = self.end(now, ia, prefix, UpdateKind::Release);
-            if let Some(at) = self.records.find(prefix).filter(|_| has_ended) {
-                self.records.set_usage(at, LeaseUse::Refused);
-            }
-            return has_ended;
-        }
-        self.end(now, ia, prefix, UpdateKind::Decline)
-    }
-
-    /// R9: a renewal shows which leases of an IA the client uses. The other Active leases are released. The used ones
-    /// count as renewed from now on (SEC-02).
-    pub fn release_unused(&mut self, now: LocalTime, ia: IaRef<'_>, used: &[Prefix]) {
-        let active = self.records.held(ia).filter(|r| r.state() == LeaseState::Active);
-        let is_settled = |r: &&Record| r.usage() == LeaseUse::Renewed && used.contains(&r.prefix());
-        let mut unsettled = active.filter(|r| !is_settled(r)).map(Record::prefix);
-        // Nearly every renewal ends here.
-        let Some(first) = unsettled.next() else { return };
-        let changing: SmallVec<[Prefix; 2]> = std::iter::once(first).chain(unsettled).collect();
-        for prefix in changing {
-            if !used.contains(&prefix) {
-                if !is_off(Mechanism::UnusedReleased) {
-                    self.release(now, ia, prefix);
-                }
-            } else if let Some(at) = self.records.find(prefix) {
-                self.records.set_usage(at, LeaseUse::Renewed);
-            }
-        }
-    }
-
-    fn end(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix, kind: UpdateKind) -> bool {
-        let Some(at) = self.records.find(prefix).filter(|at| self.records.belongs(*at, ia)) else {
-            return false;
-        };
-        let contact = self.cluster_time_at_most(now);
-        let Some(record) = self.records.get_mut(at) else { return false };
-        match record.state() {
-            LeaseState::Free => return false,
-            _ if self.session.has_closed() => return false,
-            LeaseState::Active => {}
-            // The lease has ended already, in one way or another.
-            _ => return true,
-        }
-        if let Some(contact) = contact {
-            record.heard(contact);
-        }
-        let state = if kind == UpdateKind::Decline { LeaseState::Abandoned } else { LeaseState::Released };
-        self.records.set_state(at, state);
-        self.make_dirty(at, kind, ClusterTime::ZERO, false);
-        true
     }
 
     /// The key of an IA's binding. If the DUID is known already, its octets are shared.
