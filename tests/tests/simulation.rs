@@ -35,7 +35,7 @@ fn no_address_has_two_owners_whatever_breaks() {
     }
 }
 
-/// Checks that address registration (SV-381), Reconfigure (SV-401 to SV-407), fixed leases (R10), forgetting and
+/// Checks that address registration (SV-381), Reconfigure (SV-401 to SV-407), fixed leases (R10), imports, forgetting and
 /// `[auto]` were used.
 fn what_links_offer_was_used(counts: &Counts) {
     let figures = [
@@ -75,6 +75,9 @@ fn what_links_offer_was_used(counts: &Counts) {
         ("fixed promises", counts.fixed_promises),
         ("fixed held in the end", counts.fixed_held_in_the_end),
         ("withdrawn for reservations", counts.withdrawn_for_reservations),
+        ("imported", counts.imported),
+        ("imported fixed", counts.imported_fixed),
+        ("imports refused", counts.imports_refused),
     ];
     let missing: Vec<&str> = figures.iter().filter(|(_, count)| *count == 0).map(|(name, _)| *name).collect();
     assert!(missing.is_empty(), "nothing was seen of: {missing:?}");

@@ -250,4 +250,10 @@ counts! {
     fixed_asked_by_another_server,
     /// Leases that were withdrawn because they are reserved, or for a fixed lease.
     withdrawn_for_reservations,
+    /// Leases of another server that went into pools.
+    imported,
+    /// Those that became fixed leases.
+    imported_fixed,
+    /// Those that the store refused.
+    imports_refused,
 }

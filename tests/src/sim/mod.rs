@@ -24,6 +24,7 @@ mod healed;
 mod hosts;
 mod invariants;
 mod many;
+mod moving;
 mod network;
 mod networks;
 mod odd;

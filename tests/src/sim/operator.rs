@@ -172,6 +172,9 @@ impl World {
                     (0..self.fronts.len()).filter(|s| self.fronts[*s].id == *frontend).collect();
                 self.operator.overridden.retain(|(slot, _)| !slots.contains(slot));
             }
+            (Command::ImportLeases(import), Outcome::Imported(results)) => {
+                self.note_imported(results, import)
+            }
             (Command::Drain { .. }, Outcome::Drained { changed: true }) => self.counts.drains += 1,
             (Command::Respread, Outcome::Respread(Some(_))) => self.counts.auto_steps += 1,
             _ => {}

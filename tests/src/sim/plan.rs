@@ -96,6 +96,8 @@ pub(super) enum Step {
     Clients(Act),
     /// An operator edits hosts.
     Host(HostEdit),
+    /// An operator imports the old server's leases once more.
+    ImportAgain,
     /// An operator gives all pools this autonomy.
     Autonomy {
         /// In seconds.
@@ -137,6 +139,8 @@ pub struct Plan {
     pub(super) clients: Vec<ClientPlan>,
     /// Over how many ports the clients behind relays are spread.
     pub(super) ports: usize,
+    /// Whether clients begin with leases of another server.
+    pub(super) moves_in: bool,
     pub(super) services: Services,
     pub(super) rho_ppm: u32,
     /// How long faults occur.
@@ -178,6 +182,7 @@ impl Plan {
             .with_hosts()
             .with_forgetting()
             .with_caching()
+            .with_moving()
     }
 
     /// In one of four runs, a Renew at T1 is still within the pools' `cache_threshold`.
@@ -235,6 +240,7 @@ impl Plan {
             host_proofs: rng.random_bool(0.5),
             clients,
             ports: 1,
+            moves_in: false,
             services: Services::default(),
             rho_ppm: 1000,
             faults_for: if crowded {

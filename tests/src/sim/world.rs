@@ -11,6 +11,7 @@ use super::faults::Fault;
 use super::frontend::Front;
 use super::hosts::Hosts;
 use super::invariants::Told;
+use super::moving::OldLease;
 use super::network::{Datagram, Weather};
 use super::operator::Operators;
 use super::oracle::Oracle;
@@ -148,6 +149,7 @@ pub(super) struct World {
     pub(super) oracle: Oracle,
     pub(super) operator: Operators,
     pub(super) hosts: Hosts,
+    pub(super) old_leases: Vec<OldLease>,
     pub(super) orders: Orders,
     pub(super) given_keys: GivenKeys,
     pub(super) own: OwnAddresses,
@@ -227,6 +229,7 @@ impl World {
             oracle: Oracle::default(),
             operator: Operators::new(&plan),
             hosts: Hosts::default(),
+            old_leases: Vec::new(),
             orders: Orders::default(),
             given_keys: GivenKeys::default(),
             own: OwnAddresses::default(),
@@ -286,6 +289,9 @@ impl World {
 
     fn begin(&mut self) {
         self.found_store();
+        if self.plan.moves_in {
+            self.move_in();
+        }
         for slot in (0..self.fronts.len()).step_by(2) {
             let delay = self.rng.random_range(0..secs(2));
             self.after(delay, Event::FrontStart { slot });
@@ -348,6 +354,7 @@ impl World {
             Step::Mend(fault) => self.mend(fault),
             Step::Clients(act) => self.all_clients(act),
             Step::Host(edit) => self.edit_hosts(edit),
+            Step::ImportAgain => self.import_again(),
             Step::Autonomy { secs } => self.set_autonomy(secs),
         }
     }

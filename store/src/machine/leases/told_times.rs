@@ -24,9 +24,10 @@ const LIFETIMES_AHEAD: u32 = 8;
 
 /// Whether two updates make the same promise. The time at which the client was last heard is not compared: the
 /// frontend's estimate of cluster time runs ahead while no store node leads. So a correction of that time does not mean
-/// that the frontend is broken.
+/// that the frontend is broken. Nor does one of the lifetime: a late update may repeat that of an imported lease whose
+/// record is gone.
 pub(super) fn promises_alike(a: &LeaseUpdate, b: &LeaseUpdate) -> bool {
-    let promise = |u: &LeaseUpdate| (u.valid_until, u.valid, u.preferred, u.ack_until);
+    let promise = |u: &LeaseUpdate| (u.valid_until, u.ack_until);
     matches!(a.kind, UpdateKind::Release | UpdateKind::Decline) || promise(a) == promise(b)
 }
 

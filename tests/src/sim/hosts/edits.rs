@@ -49,6 +49,17 @@ impl World {
         }
     }
 
+    /// The hosts with which a site moves in.
+    pub(in crate::sim) fn draw_first_hosts(&mut self, rng: &mut SmallRng) -> Vec<v1::Host> {
+        for _ in 0..rng.random_range(0..NAMES) {
+            let host = self.draw_host(rng);
+            if !self.hosts.written.iter().any(|other| clash(&checked(other), &checked(&host))) {
+                self.hosts.written.push(host);
+            }
+        }
+        self.hosts.written.clone()
+    }
+
     fn draw_edit(&mut self, rng: &mut SmallRng) {
         let recent = self.hosts.written.len().saturating_sub(usize::from(NAMES));
         let host = match (rng.random_range(0..10), self.hosts.written[recent..].choose(rng).cloned()) {

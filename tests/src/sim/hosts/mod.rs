@@ -60,7 +60,7 @@ impl World {
         format!("port-{}", 7 + self.identity(client) % self.plan.ports).into_bytes()
     }
 
-    fn fits(&self, client: usize, key: &HostKey) -> bool {
+    pub(super) fn fits(&self, client: usize, key: &HostKey) -> bool {
         let is = |field: KeyField, value: &[u8]| [&[], value].contains(&key.fields()[field as usize]);
         let duid = &self.clients[client].duid;
         key.link() == self.clients[client].plan.attachment.link()

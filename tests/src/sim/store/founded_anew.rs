@@ -62,7 +62,8 @@ impl World {
         self.request_election(delay);
     }
 
-    fn append_alone(&mut self, command: Command) {
+    /// Commits an entry before there is a leader.
+    pub(in crate::sim) fn append_alone(&mut self, command: Command) {
         let payload = CommandBatch::new(ClusterTime::ZERO, vec![command]).encode().into();
         self.append_committed(payload, None);
     }
