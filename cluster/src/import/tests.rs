@@ -292,3 +292,15 @@ fn a_relay_whose_address_lies_in_another_subnet_joins_the_two() {
     let classes: Vec<_> = network.pools.iter().map(|pool| pool.classes.concat()).collect();
     assert_eq!((network.links.len(), &classes[..]), (1, &["phones".to_owned(), String::new()][..]));
 }
+
+#[test]
+fn relays_in_a_transit_subnet_choose_their_own_links() {
+    let network = network(&import(
+        r#"{ "Dhcp6": { "subnet6": [
+            { "subnet": "2001:db8:1::/64", "pools": [{ "pool": "2001:db8:1:0:1::/80" }] },
+            { "subnet": "2001:db8:2::/64", "relay": { "ip-addresses": ["2001:db8:1::2"] }, "pools": [{ "pool": "2001:db8:2::/80" }] },
+            { "subnet": "2001:db8:3::/64", "relay": { "ip-addresses": ["2001:db8:1::3"] }, "client-class": "a" }] } }"#,
+    ));
+    let link_of = |last| network.link_at(format!("2001:db8:1::{last}/128").parse().unwrap()).unwrap().id.0;
+    assert_eq!([1, 2, 3].map(link_of), [1, 2, 3]);
+}

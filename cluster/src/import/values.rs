@@ -167,8 +167,7 @@ pub(super) fn without(prefix: Prefix, delegated: &BTreeSet<Prefix>) -> Vec<Prefi
 }
 
 /// What the report says of a subnet that [`is_link_local`].
-pub(super) const LINK_LOCAL: &str =
-    "link-local addresses are on every link, so the link is written without this prefix";
+pub(super) const LINK_LOCAL: &str = "it has link-local addresses, which choose no link, so the link is written without it. For relays, write the link's prefix or a `select`";
 
 /// Whether a subnet has link-local addresses, as `fe80::/64` and `::/0` do.
 pub(super) fn is_link_local(subnet: Prefix) -> bool {

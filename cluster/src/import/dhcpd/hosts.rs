@@ -12,6 +12,7 @@ use super::syntax::{Statement, Token};
 use crate::admin::hex;
 use crate::import::draft::Table;
 use crate::import::report::Judged;
+use crate::import::values;
 
 fn colons(octets: &[u8]) -> String {
     octets.chunks(1).map(hex).collect::<Vec<_>>().join(":")
@@ -46,7 +47,7 @@ impl<'s> Conversion<'s> {
         } else if addresses.is_empty() && link.is_some() {
             block.change("on other links it does not get the options of the subnet in which it is declared");
         }
-        let subnet = self.subnet_of(addresses.first(), around);
+        let subnet = self.subnet_of(addresses.first(), prefixes.first(), around);
         let has_fixed = !addresses.is_empty() || !prefixes.is_empty();
         // A lease of a pool brings the subnet's options by itself.
         let class = subnet.filter(|_| has_fixed).and_then(|subnet| self.class_of_subnet(subnet));
@@ -65,7 +66,7 @@ impl<'s> Conversion<'s> {
         table.set("addresses", addresses);
         table.set("prefixes", prefixes);
         if let Some(name) = said("ddns-hostname").find(|name| matches!(name.tokens[1..], [Token::Text(_)])) {
-            name.change("the host is told this name, and no DNS update is made");
+            name.change("the host is told this name, and DNS updates need `update` in [names]");
             table.set("hostname", name.joined(1));
         }
         let mut scope = around.without_lifetimes().of(block, &self.definitions);
@@ -88,8 +89,13 @@ impl<'s> Conversion<'s> {
         self.tables.push(table);
     }
 
-    /// The subnet whose parameters a host has: that of its address, the one in which it is declared, or the only one.
-    fn subnet_of(&self, address: Option<&String>, declared: &Scope<'_>) -> Option<Prefix> {
+    /// The subnet whose parameters a host has: that of its address or prefix, the one in which it is declared, or the only one.
+    fn subnet_of(
+        &self,
+        address: Option<&String>,
+        prefix: Option<&String>,
+        declared: &Scope<'_>,
+    ) -> Option<Prefix> {
         let address =
             address.and_then(|text| text.parse::<Ipv6Addr>().ok()).map(|ip| Prefix::address(ip.to_bits()));
         let around = address.and_then(|address| {
@@ -99,7 +105,12 @@ impl<'s> Conversion<'s> {
                 .map(|(subnet, _)| *subnet)
                 .filter(|subnet| subnet.contains(address))
         });
-        around.or(declared.subnet).or(self.subnets.keys().next().copied().filter(|_| self.subnets.len() == 1))
+        let delegating = prefix.and_then(|text| values::prefix(text)).and_then(|prefix| {
+            let (_, (last, subnet)) = self.delegated.range(..=prefix.bits()).next_back()?;
+            (prefix.bits() <= *last).then_some(*subnet)
+        });
+        let only = self.subnets.keys().next().copied().filter(|_| self.subnets.len() == 1);
+        around.or(delegating).or(declared.subnet).or(only)
     }
 
     /// The class with those options of a subnet that its link lacks. It comes after dhcpd's classes, which go before a subnet.

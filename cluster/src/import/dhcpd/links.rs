@@ -187,7 +187,13 @@ impl<'s> Conversion<'s> {
         let (key, bounds) = match (ends.as_deref(), length, range.is("range6")) {
             (Some([first, last]), None, true) => ("addresses", format!("{first}-{last}")),
             (Some([first, last]), Some(_), false) => {
-                let first = delegated_by(range, scope.subnet).map_or(*first, |(bits, _)| bits.into());
+                let delegated = delegated_by(range, scope.subnet);
+                self.delegated.extend(
+                    delegated
+                        .zip(scope.subnet)
+                        .map(|((first, last), subnet)| (first, (last.last_bits(), subnet))),
+                );
+                let first = delegated.map_or(*first, |(bits, _)| bits.into());
                 ("prefixes", format!("{first}-{last}"))
             }
             (Some([_]), Some(_), true) => (

@@ -48,6 +48,8 @@ struct Conversion<'s> {
     /// The hosts as they are declared, each with the scope and the link around it, and scope and link of each subnet.
     declared: Vec<(&'s Statement, Scope<'s>, Option<String>)>,
     subnets: BTreeMap<Prefix, (Scope<'s>, String)>,
+    /// By the first address of each `prefix6`, its last address and its subnet.
+    delegated: BTreeMap<u128, (u128, Prefix)>,
     /// The vendors of which links and pools have options, and those of which each class and host has.
     of_places: BTreeSet<u32>,
     with_vendors: Vec<(&'s Statement, Vec<u32>)>,
@@ -152,6 +154,7 @@ impl<'s> Conversion<'s> {
             hosts: Vec::new(),
             declared: Vec::new(),
             subnets: BTreeMap::new(),
+            delegated: BTreeMap::new(),
             of_places: BTreeSet::new(),
             with_vendors: Vec::new(),
             class_names: Names::default(),
@@ -167,7 +170,7 @@ fn names(root: &Statement) -> Table {
     let is_it =
         |said: &&Statement| said.is("ddns-domainname") && matches!(said.tokens[1..], [Token::Text(_)]);
     if let Some(said) = root.inside().iter().rfind(is_it) {
-        said.change("clients are told names in this domain, and no DNS update is made");
+        said.change("clients are told names in this domain, and DNS updates need `update` too");
         table.set_with("domain", said.joined(1).trim_matches('.'), said.take_comments());
     }
     table

@@ -172,3 +172,13 @@ fn a_group_around_a_subnet_and_a_host_does_not_go_before_the_subnet() {
     assert_eq!((host.valid_lifetime_secs, host.options), (0, None));
     assert_eq!(links[0].lifetimes.unwrap().valid_secs, 0o700);
 }
+
+#[test]
+fn a_host_with_only_a_prefix_has_the_lifetimes_of_the_subnet_that_delegates_it() {
+    let text =
+        "subnet6 2001:db8:1::/64 { default-lease-time 800; prefix6 2001:db8:700:: 2001:db8:700:f00:: /56; }
+        subnet6 2001:db8:2::/64 { }
+        host b { hardware ethernet 2:0:0:0:0:2; fixed-prefix6 2001:db8:700:500::/56; }";
+    let network = network(&converted(text, None).unwrap());
+    assert_eq!((network.hosts[0].valid_lifetime_secs, network.pools[0].valid_lifetime_secs), (0, 800));
+}

@@ -22,9 +22,9 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ),
     (
         "ddns-* update-* do-forward-updates do-reverse-updates client-updates zone key fqdn-reply",
-        "Leasehold makes no DNS updates",
+        "for DNS updates, write `update` in [names], and a [[zone]] for each zone",
     ),
-    ("leasequery", "Leasehold answers no leasequery"),
+    ("leasequery", "write [leasequery] in each frontend's file"),
     ("failover", "the two frontends of the relationship replace each other"),
     ("omapi-*", "`leasehold admin` talks to the store"),
     ("log log-facility", "the log is set in each node's file, and `admin trace` follows a client"),

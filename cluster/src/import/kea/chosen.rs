@@ -16,12 +16,20 @@ use crate::import::values;
 pub(super) struct Chosen<'k> {
     prefixes: BTreeMap<Prefix, usize>,
     selectors: BTreeMap<Selector<'k>, usize>,
+    /// The addresses of relays that lie in another link than the one that they choose.
+    pub(super) foreign: BTreeSet<Prefix>,
 }
 
 impl<'k> Chosen<'k> {
     pub(super) fn of(links: &[Vec<Subnet<'_>>]) -> Self {
-        let mut chosen = Self { prefixes: BTreeMap::new(), selectors: BTreeMap::new() };
+        let mut chosen =
+            Self { prefixes: BTreeMap::new(), selectors: BTreeMap::new(), foreign: BTreeSet::new() };
         links.iter().enumerate().for_each(|(at, subnets)| chosen.add(at, subnets));
+        for (at, subnets) in links.iter().enumerate() {
+            for (relay, _) in subnets.iter().flat_map(Subnet::relays) {
+                chosen.foreign.extend(chosen.link_of(relay).is_some_and(|link| link != at).then_some(relay));
+            }
+        }
         chosen
     }
 
@@ -38,7 +46,7 @@ impl<'k> Chosen<'k> {
         let delegated: BTreeSet<Prefix> =
             subnets.iter().flat_map(|subnet| delegated_in(subnet.scopes[0])).collect();
         let mut prefixes: Vec<String> =
-            subnets.iter().flat_map(|subnet| subnet.on_link(&delegated)).collect();
+            subnets.iter().flat_map(|subnet| subnet.on_link(&delegated, &self.foreign)).collect();
         let mut select = Vec::new();
         for (selector @ (key, value), node) in subnets.iter().flat_map(Subnet::selectors) {
             let (earlier, relay) = (self.selectors.get(&selector).copied(), value.parse::<Ipv6Addr>());
@@ -58,7 +66,7 @@ impl<'k> Chosen<'k> {
                 (_, Err(_)) => node.leave_out(format!("`{value}` is no IPv6 address")),
                 (_, Ok(relay)) => match self.link_of(Prefix::address(relay.to_bits())) {
                     Some(link) if link == at => {}
-                    None if !relay.is_unicast_link_local() => {
+                    _ if !relay.is_unicast_link_local() => {
                         node.change(format!(
                             "{relay}/128 is a prefix of the link, so that this link-address chooses it"
                         ));

@@ -90,6 +90,9 @@ impl<'k> Conversion<'k> {
         };
         for at in places.into_iter().filter(|_| looks_for_global) {
             self.add_host(&global[at], Some(home), true);
+            if !home.is_only_subnet {
+                global[at].change("the host is known only on the link of its address");
+            }
         }
     }
 

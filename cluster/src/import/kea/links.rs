@@ -57,8 +57,21 @@ impl<'k> Subnet<'k> {
         selectors
     }
 
+    /// The address of each `relay`, and that parameter.
+    pub(super) fn relays(&self) -> impl Iterator<Item = (Prefix, &'k Node)> + use<'k> {
+        let relays = self.selectors().into_iter().filter(|((key, _), _)| *key == "relay");
+        relays.filter_map(|((_, value), node)| {
+            Some((Prefix::address(value.parse::<Ipv6Addr>().ok()?.to_bits()), node))
+        })
+    }
+
     /// Its prefix without what is delegated, which Kea allows inside it. Here that would be on the link and behind a router.
-    pub(super) fn on_link(&self, delegated: &BTreeSet<Prefix>) -> Vec<String> {
+    /// Nor has it the link-addresses that choose other links.
+    pub(super) fn on_link(
+        &self,
+        delegated: &BTreeSet<Prefix>,
+        relays_of_others: &BTreeSet<Prefix>,
+    ) -> Vec<String> {
         if values::is_link_local(self.prefix) {
             self.scopes[0].change_key("subnet", values::LINK_LOCAL);
             return Vec::new();
@@ -67,7 +80,11 @@ impl<'k> Subnet<'k> {
         if parts != [self.prefix] {
             self.scopes[0].change_key("subnet", values::DELEGATED);
         }
-        parts.iter().map(Prefix::to_string).collect()
+        parts
+            .into_iter()
+            .flat_map(|part| values::without(part, relays_of_others))
+            .map(|part| part.to_string())
+            .collect()
     }
 
     pub(super) fn name(&self) -> String {
@@ -109,16 +126,27 @@ pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
     links
 }
 
-/// Joins a link to the one in which the address of its `relay` lies. That link-address can choose only one link.
+/// Joins a link to the one in which the address of its `relay` lies, if Kea chooses between the two by class. Where several
+/// relays have addresses in one subnet, that is the way to them and no link of their clients.
 fn join_by_relays(links: &mut [Vec<Subnet<'_>>]) {
     let mut chosen = Chosen::of(links);
+    let mut addresses: BTreeMap<usize, BTreeSet<Prefix>> = BTreeMap::new();
+    for (relay, link) in chosen.foreign.iter().filter_map(|relay| Some((*relay, chosen.link_of(*relay)?))) {
+        addresses.entry(link).or_default().insert(relay);
+    }
     for at in 0..links.len() {
-        let relays = links[at].iter().flat_map(Subnet::selectors).filter(|((key, _), _)| *key == "relay");
-        let mut others = relays.filter_map(|((_, value), node)| {
-            Some((chosen.link_of(Prefix::address(value.parse::<Ipv6Addr>().ok()?.to_bits()))?, node))
-        });
-        if let Some((other, node)) = others.find(|(other, _)| *other != at) {
-            node.change("its address lies in another subnet, so both are one link, and clients are served from the pools of both");
+        let has_guard = |link: usize| links[link].iter().any(|subnet| is_guarded(subnet.own()));
+        let is_one_link = |other: usize| {
+            other != at
+                && addresses.get(&other).is_some_and(|all| all.len() == 1)
+                && (has_guard(at) || has_guard(other))
+        };
+        let mut others = links[at]
+            .iter()
+            .flat_map(Subnet::relays)
+            .filter_map(|(relay, node)| Some((chosen.link_of(relay)?, node)));
+        if let Some((other, node)) = others.find(|(other, _)| is_one_link(*other)) {
+            node.change("its address lies in another subnet, and a class chooses between the two, so both are one link");
             let joining = std::mem::take(&mut links[at]);
             chosen.add(other, &joining);
             links[other].extend(joining);

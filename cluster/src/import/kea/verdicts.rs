@@ -27,7 +27,10 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "it tunes Kea's inner workings",
     ),
     ("sanity-checks", "the store checks every lease"),
-    ("dhcp-ddns ddns-* DhcpDdns", "Leasehold makes no DNS updates"),
+    (
+        "dhcp-ddns ddns-* DhcpDdns",
+        "for DNS updates, write `update` in [names], and a [[zone]] for each domain of D2",
+    ),
     ("hostname-char-*", "a client's name loses all but letters, digits and dashes"),
     ("dhcp4o6-port Dhcp4", "Leasehold serves no DHCPv4"),
     ("adaptive-lease-time-threshold", "lifetimes do not shrink as a pool fills"),
@@ -55,6 +58,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
 const HOOKS: &[(&str, &str)] = &[
     ("libdhcp_ha", "the two frontends of the relationship replace each other"),
     ("_cmds", "`leasehold admin` has such commands"),
+    ("lease_query", "write [leasequery] in each frontend's file"),
     ("legal_log", "store nodes keep a [history]"),
     ("limits", "write [limits] for links and classes"),
     ("flex_id", "a host can be known by `interface_id`, `remote_id` or `subscriber_id`"),
