@@ -31,9 +31,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         // The `leasehold` command writes these as they are: into files, and as JSON.
         .type_attribute(".leasehold.v1.FrontendInfo", "#[derive(serde::Serialize)]")
         .type_attribute(".leasehold.v1.StoreNodeInfo", "#[derive(serde::Serialize)]")
-        .type_attribute(".leasehold.v1.Names", "#[derive(serde::Serialize)]")
-        .field_attribute(".leasehold.v1.Names.domain", "#[serde(skip_serializing_if = \"String::is_empty\")]")
-        .field_attribute(".leasehold.v1.Names.prefix", "#[serde(skip_serializing_if = \"String::is_empty\")]")
+        .type_attribute(".leasehold.v1.Zone", "#[derive(serde::Serialize)]")
+        .field_attribute(".leasehold.v1.Zone.key", "#[serde(skip_serializing_if = \"String::is_empty\")]")
         .type_attribute(".leasehold.v1.OptionDefinition", "#[derive(serde::Serialize)]")
         .field_attribute(
             ".leasehold.v1.OptionDefinition.enterprise",

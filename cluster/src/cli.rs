@@ -9,7 +9,9 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 
 use crate::exit::{EXIT_CODES_HELP, ExitKind, Failure};
-use crate::{admin, bench, certs, commands, config, demo, export, import, init, load, output, shadow};
+use crate::{
+    admin, bench, certs, commands, config, demo, export, import, init, load, output, routes, shadow,
+};
 
 /// The arguments of the `leasehold` program.
 #[derive(Debug, Parser)]
@@ -45,6 +47,8 @@ enum Command {
     Config(config::ConfigCommand),
     /// Look into a running cluster, and change its network configuration.
     Admin(admin::AdminCommand),
+    /// Follow the delegated prefixes and their next hops, and keep a router's routes right.
+    Routes(routes::RoutesCommand),
     /// Generate DHCPv6 clients, check every answer, measure.
     Load(load::LoadCommand),
     /// Make, renew and revoke certificates.
@@ -96,6 +100,7 @@ pub fn run(cli: Cli) -> Result<(), Failure> {
         Command::Bench(command) => bench::run(&command),
         Command::Config(command) => config::run(&command),
         Command::Admin(command) => admin::run(command),
+        Command::Routes(command) => routes::run(&command),
         Command::Load(command) => load::run(command),
         Command::Certs(command) => certs::run(command),
     }

@@ -22,4 +22,5 @@ pub mod load;
 pub mod local;
 mod monitoring;
 pub mod output;
+mod routes;
 pub mod shadow;

@@ -14,5 +14,6 @@
 pub mod codec;
 pub mod engine;
 pub mod io;
+pub mod leasequery;
 pub mod process;
 pub mod session;

@@ -87,7 +87,7 @@ pub struct LeaseExtra {
     /// The client accepted Reconfigure and was given its key (SV-401). The key is derived when it is needed, and never
     /// stored.
     pub reconfigure: bool,
-    /// The client's FQDN and the state of its DNS records.
+    /// The client's name, and which DNS updates it was promised.
     pub name: Option<NameState>,
 }
 

@@ -7,6 +7,7 @@
 
 pub mod convert;
 pub mod expression;
+pub mod feed;
 pub mod histogram;
 pub mod host;
 pub mod identity;

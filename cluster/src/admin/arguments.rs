@@ -58,6 +58,8 @@ pub(super) enum Action {
     Registrations(RegistrationFilter),
     /// Hosts with fixed addresses and prefixes: list, add, remove, import, export.
     Hosts(Box<hosts::HostsCommand>),
+    /// The names of leases in the DNS, and their updates.
+    Names(super::names::NamesCommand),
     /// Who owns which ranges.
     Ranges {
         /// Of this pool only.

@@ -10,7 +10,8 @@ use std::error::Error as _;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use leasehold_proto::tls::{ExpectedServer, Security, channel, connector, endpoint};
+use leasehold_proto::feed::Feed;
+use leasehold_proto::tls::{ExpectedServer, Security, TlsError, channel, connector, endpoint};
 use leasehold_proto::v1;
 use leasehold_proto::v1::admin_client::AdminClient;
 use tokio::task::JoinSet;
@@ -84,6 +85,11 @@ impl StoreAccess {
     /// A copy for many calls in a row: it stays connected to the node that answered last, and asks that node first.
     pub(crate) fn staying(&self) -> Self {
         Self { last: Some(Arc::default()), ..self.clone() }
+    }
+
+    /// The client of the service `Leases` at the same nodes. Must be called within a tokio runtime.
+    pub(crate) fn feed(&self) -> Result<Feed, TlsError> {
+        Feed::new(&self.addresses, &self.security)
     }
 
     /// How it connects.

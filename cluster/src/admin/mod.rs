@@ -11,6 +11,7 @@ mod client;
 pub mod connect;
 mod history;
 mod hosts;
+mod names;
 mod network;
 mod overrides;
 mod reconfigure;
@@ -168,6 +169,7 @@ async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Fai
             print(command, &answer.nodes, |nodes| table::nodes(nodes))
         }
         Action::Hosts(hosts) => hosts::act(command, &access.staying(), hosts).await,
+        Action::Names(names) => names::act(command, &access.staying(), names).await,
         Action::Network(action) => network::act(command, access, action).await,
     }
 }

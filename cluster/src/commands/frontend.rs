@@ -23,7 +23,11 @@ pub fn run(command: &NodeCommand) -> Result<(), Failure> {
     let process = process(file)?;
     let security = process.security.clone();
     let running = FrontendProcess::start(process).map_err(|e| Failure::new(kind_of(&e), e))?;
-    let watched = Arc::new(WatchedFrontend { figures: running.figures(), security });
+    let watched = Arc::new(WatchedFrontend {
+        figures: running.figures(),
+        leasequeries: running.leasequeries(),
+        security,
+    });
     let ended = running.wait();
     runtime.block_on(async {
         tokio::select! {
@@ -48,6 +52,7 @@ fn process(file: FrontendFile) -> Result<FrontendConfig, Failure> {
         lock_file: file.lock_file.map_or(LockFile::Usual, LockFile::At),
         hash_key: None,
         overload: file.overload,
+        leasequery: file.leasequery,
     })
 }
 

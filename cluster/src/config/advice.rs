@@ -106,11 +106,14 @@ fn places(table: &Table<'_>, store: &StoreFile) {
     }
 }
 
-/// Warns of a secret for the history's lines with which the node would not start.
+/// Warns of a secret for the history's lines, and of keys for the DNS, with which the node would not start.
 fn secret(root: &mut Table<'_>, store: &StoreFile) {
     let lines = store.process.history.as_ref().and_then(|history| history.lines.as_ref());
     if let (Some(Err(error)), Some(table)) = (lines.map(Lines::check), root.table("history")) {
         table.warning(table.place("hash_key"), "hash_key", error.to_string());
+    }
+    if let (Err(error), Some(table)) = (store.process.check_dns_keys(), root.table("dns")) {
+        table.warning(table.place("keys"), "keys", error.to_string());
     }
 }
 

@@ -148,7 +148,7 @@ pub(super) fn read_security(
     }
 }
 
-fn read_tls(mut table: Table<'_>, source: &Source) -> Option<TlsFiles> {
+pub(super) fn read_tls(mut table: Table<'_>, source: &Source) -> Option<TlsFiles> {
     let path = |text: &str| {
         if text.is_empty() { Err("is empty: name a file".to_owned()) } else { Ok(source.resolve(text)) }
     };

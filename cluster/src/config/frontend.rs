@@ -6,6 +6,7 @@
 use std::net::{Ipv6Addr, SocketAddrV6};
 use std::path::{Path, PathBuf};
 
+use leasehold_frontend::leasequery::LeasequeryConfig;
 use leasehold_frontend::process::{FrontendInterface, Overload};
 use leasehold_proto::tls::{SecurityConfig, TlsFiles};
 use leasehold_proto::words::FrontendId;
@@ -16,6 +17,7 @@ use super::common::{
 };
 use super::document::{Located, Table};
 use super::error::{ConfigErrors, Problems, Source};
+use super::leasequery::{self, LeasequeryText};
 use super::syntax::parse;
 
 /// The port of servers and relays. Other ports are for tests only, since clients and relays know just this one.
@@ -51,6 +53,8 @@ pub struct FrontendFile {
     pub interfaces: Vec<FrontendInterface>,
     /// What happens when more messages arrive than can be answered.
     pub overload: Overload,
+    /// Whether leasequeries are answered.
+    pub leasequery: Option<LeasequeryConfig>,
     /// How connections to the store are protected.
     pub security: SecurityConfig,
     /// Logging.
@@ -94,6 +98,7 @@ impl FrontendFile {
             },
             interface: &self.interfaces,
             overload: self.overload,
+            leasequery: self.leasequery.as_ref().map(LeasequeryText::of),
             log: self.log,
             metrics: self.metrics,
             tls,
@@ -145,6 +150,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
         problems.add(at, field, message);
     });
     let overload = read_overload(&mut root);
+    let leasequery = leasequery::read(&mut root, problems.source);
     let log = read_log(&mut root);
     let metrics = read_metrics(&mut root);
     root.done();
@@ -158,6 +164,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
         lock_file: lock_file.map(|path| path.value),
         interfaces,
         overload,
+        leasequery,
         security: security?,
         log,
         metrics,
@@ -229,6 +236,7 @@ struct FrontendText<'c> {
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     interface: &'c [FrontendInterface],
     overload: Overload,
+    leasequery: Option<LeasequeryText<'c>>,
     log: LogConfig,
     metrics: Option<MetricsConfig>,
     #[serde(skip_serializing_if = "Option::is_none")]

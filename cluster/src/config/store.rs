@@ -71,6 +71,7 @@ impl StoreFile {
                 silence: span_text(process.timing.silence),
             },
             history: process.history.as_ref().map(HistoryText::of),
+            dns: process.dns_keys.as_deref().map(|keys| DnsText { keys }),
             log: self.log,
             metrics: self.metrics,
             tls,
@@ -117,6 +118,13 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
     let history =
         history::read(&mut root, problems.source, data.as_ref().map_or(Path::new(""), |data| &data.value));
     let timing = read_raft(&mut root);
+    let dns_keys = root.table("dns").and_then(|mut table| {
+        let keys = table.required("keys", "name the file with the keys for DNS updates", |text| {
+            Ok(problems.source.resolve(text))
+        });
+        table.done();
+        Some(keys?.value)
+    });
     root.done();
     let (name, listen) = (own?.value, listen?.value);
     let nodes: Vec<NodeAddress> = nodes.into_iter().map(|node| node.value).collect();
@@ -133,6 +141,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         on_damage: OnDamage::default(),
         limits: DiskLimits::default(),
         history,
+        dns_keys,
         restore: None,
     };
     Some(StoreFile { process, log, metrics })
@@ -208,6 +217,7 @@ struct StoreText<'c> {
     store: StoreTableText<'c>,
     raft: RaftText,
     history: Option<HistoryText<'c>>,
+    dns: Option<DnsText<'c>>,
     log: LogConfig,
     metrics: Option<MetricsConfig>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -227,4 +237,9 @@ struct StoreTableText<'c> {
 struct RaftText {
     heartbeat: String,
     silence: String,
+}
+
+#[derive(Serialize)]
+struct DnsText<'c> {
+    keys: &'c Path,
 }

@@ -7,6 +7,7 @@ use leasehold_frontend::codec::{Discard, MessageKind};
 use leasehold_frontend::engine::Cause;
 use leasehold_frontend::engine::budget::{PoolBudget, StoreReach};
 use leasehold_frontend::io::clock;
+use leasehold_frontend::leasequery::{Fate, LeasequeryCounts};
 use leasehold_frontend::process::FrontendFigures;
 use leasehold_proto::session::UpdateRefusal;
 use leasehold_proto::tls::Security;
@@ -20,6 +21,7 @@ const HANGS_AFTER: Duration = Duration::from_secs(10);
 /// A running frontend.
 pub(crate) struct WatchedFrontend {
     pub(crate) figures: watch::Receiver<Option<Arc<FrontendFigures>>>,
+    pub(crate) leasequeries: Option<Arc<LeasequeryCounts>>,
     pub(crate) security: Security,
 }
 
@@ -58,6 +60,9 @@ impl Watched for WatchedFrontend {
         messages(sheet, &figures);
         datagrams(sheet, &figures);
         session(sheet, &figures);
+        let queries = Fate::NAMED
+            .map(|(fate, name)| ([name], self.leasequeries.as_ref().map_or(0, |counts| counts.of(fate))));
+        sheet.counters("frontend_leasequeries", "Leasequeries, by what became of them", ["fate"], queries);
         pools(sheet, &figures.budget.pools);
     }
 }

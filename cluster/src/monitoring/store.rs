@@ -3,7 +3,7 @@
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::session::UpdateRefusal;
 use leasehold_store::hub::RelationshipState;
-use leasehold_store::machine::Counters;
+use leasehold_store::machine::{Counters, NameCounts};
 use leasehold_store::raft::{NodeMetrics, NodeRole};
 use leasehold_store::service::{ClusterFigures, Running, StoreFigures};
 
@@ -174,6 +174,9 @@ fn cluster(sheet: &mut Sheet, cluster: &ClusterFigures) {
         ["relationship", "state"],
         states,
     );
+    let NameCounts { done, waiting, taken, refused } = cluster.names;
+    let names = [(["done"], done), (["waiting"], waiting), (["taken"], taken), (["refused"], refused)];
+    sheet.gauges("names", "Addresses with a name for the DNS", ["state"], names);
     let live = cluster.frontends.iter().map(|frontend| ([frontend.name.as_str()], frontend.is_live));
     sheet.gauges("partner_live", "1 while the store hears that the frontend serves", ["frontend"], live);
     let drained = cluster.frontends.iter().map(|frontend| ([frontend.name.as_str()], frontend.is_draining));

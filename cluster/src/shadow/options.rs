@@ -85,7 +85,7 @@ impl Comparison<'_, '_> {
                 "only a client that asks for it is told its name (RFC 4704)".to_owned()
             }
             _ if code == opt::CLIENT_FQDN => {
-                "the name follows from [names] or the host, and no DNS update is made".to_owned()
+                "the name follows from [names] or the host, and the flags from `update`".to_owned()
             }
             _ if code == opt::IA_TA => "temporary addresses are obsolete, and are not leased".to_owned(),
             Some(place) if !ours.is_empty() => format!("it comes from {place}{}", self.classes()),

@@ -62,8 +62,18 @@ pub mod msg {
     pub const RELAY_FORWARD: u8 = 12;
     /// Relay-reply: server towards relay.
     pub const RELAY_REPLY: u8 = 13;
+    /// Leasequery: requestor to server (RFC 5007).
+    pub const LEASEQUERY: u8 = 14;
     /// Leasequery-reply: server to requestor.
     pub const LEASEQUERY_REPLY: u8 = 15;
+    /// Leasequery-done: ends an answer on TCP (RFC 5460).
+    pub const LEASEQUERY_DONE: u8 = 16;
+    /// Leasequery-data: one more client of an answer on TCP.
+    pub const LEASEQUERY_DATA: u8 = 17;
+    /// ActiveLeasequery: requestor to server (RFC 7653).
+    pub const ACTIVE_LEASEQUERY: u8 = 22;
+    /// StartTLS: requestor to server.
+    pub const START_TLS: u8 = 23;
     /// Addr-reg-inform: client to servers (RFC 9686).
     pub const ADDR_REG_INFORM: u8 = 36;
     /// Addr-reg-reply: server to client (RFC 9686).
@@ -133,6 +143,22 @@ pub mod opt {
     pub const CLIENT_FQDN: u16 = 39;
     /// Echo Request: list of codes that a relay wants back.
     pub const ECHO_REQUEST: u16 = 43;
+    /// Query: type, link-address, options. Source of this and the next four: RFC 5007.
+    pub const LQ_QUERY: u16 = 44;
+    /// Client Data: the options of one client on one link.
+    pub const CLIENT_DATA: u16 = 45;
+    /// Client Last Transaction Time: seconds ago.
+    pub const CLT_TIME: u16 = 46;
+    /// Relay Data: the address of the outermost relay, and its message without the client's.
+    pub const LQ_RELAY_DATA: u16 = 47;
+    /// Client Link: addresses of links.
+    pub const LQ_CLIENT_LINK: u16 = 48;
+    /// Base time: seconds since 2000. Source of this and the next two: RFC 7653.
+    pub const LQ_BASE_TIME: u16 = 100;
+    /// Start time of a query.
+    pub const LQ_START_TIME: u16 = 101;
+    /// End time of a query.
+    pub const LQ_END_TIME: u16 = 102;
     /// Relay-Id: DUID of a relay.
     pub const RELAY_ID: u16 = 53;
     /// NTP servers: sub-options.
@@ -181,4 +207,22 @@ pub mod status {
     pub const USE_MULTICAST: u16 = 5;
     /// No prefix for this IA_PD.
     pub const NO_PREFIX_AVAIL: u16 = 6;
+    /// The type of a leasequery is unknown. Source of this and the following: RFC 5007, RFC 5460, RFC 7653.
+    pub const UNKNOWN_QUERY_TYPE: u16 = 7;
+    /// A leasequery lacks an option, or has a wrong one.
+    pub const MALFORMED_QUERY: u16 = 8;
+    /// The server has no such link or address.
+    pub const NOT_CONFIGURED: u16 = 9;
+    /// The requestor may not ask this.
+    pub const NOT_ALLOWED: u16 = 10;
+    /// The server has broken its answer off.
+    pub const QUERY_TERMINATED: u16 = 11;
+    /// The server does not remember all changes since the start time.
+    pub const DATA_MISSING: u16 = 12;
+    /// All changes since the start time were sent.
+    pub const CATCH_UP_COMPLETE: u16 = 13;
+    /// The server answers no active leasequery.
+    pub const NOT_SUPPORTED: u16 = 14;
+    /// The server speaks no TLS.
+    pub const TLS_CONNECTION_REFUSED: u16 = 15;
 }

@@ -9,6 +9,7 @@ use leasehold_proto::words::FrontendId;
 use serde::Serialize;
 
 use crate::io::socket::{RECEIVE_BUFFER_LEN, SERVER_PORT};
+use crate::leasequery::LeasequeryConfig;
 
 /// A frontend's configuration.
 #[derive(Debug, Clone)]
@@ -38,6 +39,8 @@ pub struct FrontendConfig {
     pub hash_key: Option<[u8; 16]>,
     /// What happens when more messages come in than can be answered.
     pub overload: Overload,
+    /// Whether leasequeries are answered.
+    pub leasequery: Option<LeasequeryConfig>,
 }
 
 impl FrontendConfig {

@@ -31,6 +31,9 @@ pub enum StartError {
     /// The status socket cannot be had.
     #[error(transparent)]
     StatusSocket(#[from] StatusSocketError),
+    /// Leasequeries cannot be answered.
+    #[error("[leasequery]: {0}")]
+    Leasequery(String),
     /// The packet thread cannot be started.
     #[error(transparent)]
     Packets(#[from] PacketLoopError),

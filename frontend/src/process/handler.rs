@@ -34,6 +34,7 @@ use crate::engine::leases::News;
 use crate::engine::{Counters, Engine, EngineStatus, Interface, Packet, ReplySink, ReplyTo};
 use crate::io::clock::{ClockPair, PAUSE_SUSPECTED_AFTER, wall_for_people};
 use crate::io::{InterfaceTable, Outbox, PacketCounts, PacketHandler, PacketStats, Received, ReplyPath};
+use crate::leasequery::Datagrams;
 use crate::session::{FromSession, Line, LineError, SessionState};
 
 /// At most this many of the store's records are taken in one turn. Why: a record takes about a microsecond, so packets
@@ -80,6 +81,8 @@ pub(super) struct Parts {
     pub(super) table: Arc<InterfaceTable>,
     pub(super) stats: Arc<PacketStats>,
     pub(super) from_session: mpsc::Receiver<FromSession>,
+    /// Takes leasequeries, if they are answered.
+    pub(super) queries: Option<Datagrams>,
     pub(super) requests: std_mpsc::Receiver<HandlerRequest>,
     /// The state of the session; it says what is wrong while there is none.
     pub(super) session: watch::Receiver<SessionState>,
@@ -351,6 +354,9 @@ impl EngineHandler {
 
 impl PacketHandler for EngineHandler {
     fn handle(&mut self, now: LocalTime, packet: &Received<'_>, out: &mut Outbox) {
+        if self.parts.queries.as_ref().is_some_and(|queries| queries.takes(packet)) {
+            return;
+        }
         self.begin_round(now);
         let datagram = Packet {
             bytes: packet.bytes,
@@ -379,6 +385,9 @@ impl PacketHandler for EngineHandler {
         self.take_requests(now);
         self.listen(now, out);
         self.parts.engine.turn(now, &mut Sink(out));
+        if let Some(queries) = &mut self.parts.queries {
+            queries.turn(self.parts.engine.network(), out);
+        }
         self.survey(now);
         self.report(now);
         self.speak(now);

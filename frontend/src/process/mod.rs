@@ -50,6 +50,7 @@ use crate::io::neighbours::NeighboursMax;
 use crate::io::{
     InterfaceConfig, InterfaceWatch, PacketLoop, PacketStats, ServerSocket, SocketConfig, Waker,
 };
+use crate::leasequery::Leasequery;
 use crate::session::{SessionConfig, SessionState, inbox, keep};
 use host_lock::{HostLock, HostLockError};
 
@@ -94,6 +95,16 @@ impl FrontendProcess {
             Some(path) => status_socket::open(path).map(|(listener, file)| (Some(listener), Some(file)))?,
         };
         let address = socket.local_addr();
+        let start = |leasequery| {
+            Leasequery::start(
+                leasequery,
+                (config.frontend.clone(), address),
+                (&config.stores, &config.security),
+                waker.clone(),
+            )
+        };
+        let (leasequery, queries) =
+            config.leasequery.clone().map(start).transpose().map_err(StartError::Leasequery)?.unzip();
         let stats = Arc::new(PacketStats::default());
         let (session_inbox, from_session) = inbox(waker.clone());
         let (requests, requests_taken) = std::sync::mpsc::channel();
@@ -111,6 +122,7 @@ impl FrontendProcess {
             table: Arc::clone(&table),
             stats: Arc::clone(&stats),
             from_session,
+            queries,
             requests: requests_taken,
             session: session.clone(),
             budget,
@@ -158,6 +170,7 @@ impl FrontendProcess {
             packets: Some(packets),
             watch: Some(watch_thread),
             runtime: Some(runtime),
+            leasequery,
             _status_file: status_file,
             session,
             figures: figures_read,

@@ -16,6 +16,7 @@ use super::status_socket::SocketFile;
 use crate::engine::{Counters, EngineStatus};
 use crate::io::packet_loop::PacketLoopError;
 use crate::io::{InterfaceWatchThread, PacketThread, Waker};
+use crate::leasequery::{Leasequery, LeasequeryCounts};
 use crate::session::SessionState;
 
 /// How long a clean stop may take.
@@ -33,6 +34,7 @@ pub struct Running {
     pub(super) packets: Option<PacketThread<EngineHandler>>,
     pub(super) watch: Option<InterfaceWatchThread>,
     pub(super) runtime: Option<tokio::runtime::Runtime>,
+    pub(super) leasequery: Option<Leasequery>,
     /// The file of the status socket, removed when this value is dropped.
     pub(super) _status_file: Option<SocketFile>,
     pub(super) session: watch::Receiver<SessionState>,
@@ -84,6 +86,12 @@ impl Running {
     #[must_use]
     pub fn figures(&self) -> watch::Receiver<Option<Arc<FrontendFigures>>> {
         self.figures.clone()
+    }
+
+    /// What became of leasequeries, if they are answered.
+    #[must_use]
+    pub fn leasequeries(&self) -> Option<Arc<LeasequeryCounts>> {
+        self.leasequery.as_ref().map(|service| Arc::clone(&service.counts))
     }
 
     /// Resolves when the packet thread has ended by itself; [`Running::shutdown`] then says why. Needs no tokio

@@ -5,10 +5,10 @@ use std::ops::Range;
 
 use smallvec::SmallVec;
 
-use super::Expression;
 use super::facts::{Facts, duid_part, take_item, take_option};
 use super::functions::Octets;
 use super::tree::{Atom, Comparison, PacketField, Part, Path, Root, Step, Test, Value};
+use super::{Expression, Formula};
 use crate::options::octets_text;
 use crate::words::Prefix;
 
@@ -63,6 +63,11 @@ impl<'a> Judge<'a> {
             Err(Stop::Unfit) => Ok(false),
             Err(Stop::TooCostly) => Err(TooCostly),
         }
+    }
+
+    /// The value for this message. `None` if it costs too much, or a function gets a value that it cannot take.
+    pub fn value_of(&mut self, formula: &'a Formula) -> Option<Vec<u8>> {
+        self.value(&formula.0, &[]).ok().map(|octets| octets.to_vec())
     }
 
     /// The outcome of each test in the expression that is looked at, in words.

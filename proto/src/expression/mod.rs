@@ -20,7 +20,7 @@ pub use judge::{Judge, TooCostly};
 pub use names::kea_names;
 pub use parse::ParseError;
 
-use tree::Test;
+use tree::{Test, Value};
 
 /// The most parts that the expressions of all classes may have together.
 pub const SIZE_MAX: usize = 20_000;
@@ -72,3 +72,19 @@ impl PartialEq for Expression {
 }
 
 impl Eq for Expression {}
+
+/// An expression that has a value, such as the name of a client.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Formula(Value);
+
+impl Eq for Formula {}
+
+impl Formula {
+    /// Reads a value. `member()` may name these classes.
+    ///
+    /// # Errors
+    /// The first place that cannot be read.
+    pub fn parse(text: &str, classes: &[&str]) -> Result<(Self, Uses), ParseError> {
+        parse::parse_value(text, classes).map(|(value, uses)| (Self(value), uses))
+    }
+}

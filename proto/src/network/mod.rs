@@ -14,6 +14,7 @@ mod defaults;
 mod hosts;
 pub mod keys;
 mod limits;
+pub mod names;
 mod options;
 mod positions;
 
@@ -109,7 +110,7 @@ pub struct Link {
     /// Whether other DHCPv6 servers serve this link too. Then a lease that is unknown here may be theirs (SV-343).
     pub other_servers: bool,
     /// Which names its clients are told. `None`: only hosts are told one.
-    pub names: Option<v1::Names>,
+    pub names: Option<Arc<names::Names>>,
 }
 
 impl Link {

@@ -17,6 +17,7 @@ pub(super) struct Positions {
     pub(super) pool_starts: BTreeMap<u128, usize>,
     pub(super) pools_of_links: BTreeMap<LinkId, Vec<usize>>,
     pub(super) relationships: BTreeMap<RelationshipId, usize>,
+    pub(super) zone_names: BTreeMap<String, usize>,
     pub(super) host_names: BTreeMap<Arc<str>, usize>,
     pub(super) host_keys: BTreeMap<HostKey, usize>,
 }

@@ -7,12 +7,13 @@ use leasehold_proto::v1::RelayPath;
 const HEADER_LEN: usize = 34;
 const RELAY_MESSAGE: u16 = 9;
 const INTERFACE_ID: u16 = 18;
-const REMOTE_ID: u16 = 37;
+pub(crate) const REMOTE_ID: u16 = 37;
 const SUBSCRIBER_ID: u16 = 38;
+pub(crate) const RELAY_ID: u16 = 53;
 const CLIENT_LINK_LAYER: u16 = 79;
 
 /// None for a client that was heard directly. Of a chain that makes no sense, it has what comes before the fault.
-pub(super) fn of(relay: &RelayData) -> Option<RelayPath> {
+pub(crate) fn of(relay: &RelayData) -> Option<RelayPath> {
     if relay.relay_chain.is_empty() && relay.relay_source.is_none() {
         return None;
     }
@@ -42,6 +43,21 @@ pub(super) fn of(relay: &RelayData) -> Option<RelayPath> {
         }
     }
     Some(path)
+}
+
+/// The Relay-Ids and Remote-Ids of all levels, each with its option code.
+pub(crate) fn identifiers(relay: &RelayData) -> Vec<(u16, &[u8])> {
+    let (mut level, mut found) = (&relay.relay_chain[..], Vec::new());
+    while let Some(mut options) = std::mem::take(&mut level).get(HEADER_LEN..) {
+        while let Some((code, data)) = take_option(&mut options) {
+            match code {
+                RELAY_MESSAGE => level = data,
+                RELAY_ID | REMOTE_ID => found.push((code, data)),
+                _ => {}
+            }
+        }
+    }
+    found
 }
 
 fn take_option<'o>(options: &mut &'o [u8]) -> Option<(u16, &'o [u8])> {

@@ -138,6 +138,10 @@ pub enum Command {
     RemoveHosts(Vec<String>),
     /// An operator brings leases that another server gave.
     ImportLeases(v1::ImportLeases),
+    /// DNS servers have answered updates.
+    NameResults(Vec<v1::NameResult>),
+    /// An operator has DNS updates sent again, or gives them up.
+    RepeatNames(v1::RepeatNames),
     /// Adds events to the journal.
     NoteEvents(Vec<v1::EventRow>),
     /// Takes the next step of the `[auto]` relationships towards balance, if there is one.
@@ -299,6 +303,8 @@ impl Command {
             Body::PutHosts(v1::PutHosts { hosts, replace }) => Self::PutHosts { hosts, replace },
             Body::RemoveHosts(v1::RemoveHosts { names }) => Self::RemoveHosts(names),
             Body::ImportLeases(import) => Self::ImportLeases(import),
+            Body::NameResults(v1::NameResults { results }) => Self::NameResults(results),
+            Body::RepeatNames(order) => Self::RepeatNames(order),
             Body::NoteEvents(v1::NoteEvents { events }) => Self::NoteEvents(events),
             Body::Respread(v1::Respread {}) => Self::Respread,
             Body::KeepSecret(secret) => Self::KeepSecret((&secret).try_into()?),
@@ -362,6 +368,8 @@ impl Command {
             }
             Self::RemoveHosts(names) => Body::RemoveHosts(v1::RemoveHosts { names: names.clone() }),
             Self::ImportLeases(import) => Body::ImportLeases(import.clone()),
+            Self::NameResults(results) => Body::NameResults(v1::NameResults { results: results.clone() }),
+            Self::RepeatNames(order) => Body::RepeatNames(order.clone()),
             Self::NoteEvents(events) => Body::NoteEvents(v1::NoteEvents { events: events.clone() }),
             Self::Respread => Body::Respread(v1::Respread {}),
             Self::KeepSecret(secret) => Body::KeepSecret(secret.into()),

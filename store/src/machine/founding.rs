@@ -90,6 +90,7 @@ impl Machine {
         match kind {
             RowKey::Lease(prefix) => self.leases.detach(prefix, applied),
             RowKey::Reservation(prefix) => self.reservations.detach(prefix, applied),
+            RowKey::Name(address) => self.dns.detach(address, applied),
             RowKey::Range(range) => {
                 self.note_old_range(range);
                 self.ranges.detach(range);

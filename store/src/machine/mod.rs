@@ -15,10 +15,12 @@ mod command;
 mod due;
 mod founding;
 mod handover;
+mod held;
 mod hosts;
 pub mod invariants;
 mod journal;
 mod leases;
+mod names;
 mod network;
 mod outcome;
 mod pool_view;
@@ -38,9 +40,11 @@ pub use changes::{Change, Held};
 pub use command::{
     Command, CommandBatch, CommandError, FORMAT_FIRST, FORMAT_VERSION, FormatError, Found, OldRows, Restored,
 };
+pub use held::HeldChange;
 pub use hosts::{HOSTS_AT_ONCE, HOSTS_MAX, Obstacle};
 pub use journal::EVENTS_MAX;
 pub use leases::{Conflict, ConflictKind, Promiser};
+pub use names::{NAMES_AT_ONCE, NameCounts, NameJob};
 pub use outcome::{Applied, Audience, DeclareRefusal, Event, NetworkRefusal, Outcome};
 pub use pool_view::{ClosedUntil, PoolFill, PoolShare, PoolView};
 pub use reconfigure::ReconfigureRefusal;
@@ -63,6 +67,7 @@ impl Machine {
     /// When log indexes go backwards: the caller broke the log's order.
     pub fn apply(&mut self, index: LogIndex, batch: &CommandBatch) -> Applied {
         assert!(index > self.applied, "log index {index} applied after {}", self.applied);
+        let heard_before = self.all_heard_until();
         self.applied = index;
         self.time = self.time.max(batch.stamp);
         if self.format != batch.format {
@@ -97,6 +102,8 @@ impl Machine {
                 Command::PutHosts { hosts, replace } => self.put_hosts(hosts, *replace, &mut out),
                 Command::RemoveHosts(names) => self.remove_hosts(names, &mut out),
                 Command::ImportLeases(import) => self.import_leases(import, &mut out),
+                Command::NameResults(results) => self.take_name_results(results),
+                Command::RepeatNames(order) => self.repeat_names(order),
                 Command::NoteEvents(events) => self.note_events(events),
                 Command::Respread => self.respread(&mut out),
                 Command::Drain { frontend, on } => self.drain(frontend, *on, &mut out),
@@ -112,6 +119,7 @@ impl Machine {
         self.free_watermarked(&mut out);
         self.settle(&mut out);
         self.settle_reservations(!out.events.is_empty() || !batch.commands.is_empty(), &mut out);
+        self.list_held_changes(heard_before, &mut out);
         self.take_changed_rows(&mut out);
         out
     }

@@ -1,6 +1,6 @@
 //! The result of an apply: outcomes for the proposers, events for sessions, rows for the disk.
 
-use super::ReconfigureRefusal;
+use super::{HeldChange, ReconfigureRefusal};
 use crate::row::Row;
 use leasehold_proto::session::StoreEvent;
 use leasehold_proto::words::{Epoch, RelationshipId, UpdateSeq};
@@ -12,6 +12,8 @@ pub struct Applied {
     pub outcomes: Vec<Outcome>,
     /// Events, in the order in which they were decided.
     pub events: Vec<Event>,
+    /// What has changed for clients, in the order of addresses.
+    pub held: Vec<HeldChange>,
     /// Changed rows: at most one for each key, in the order of keys.
     pub rows: Vec<Row>,
 }
@@ -64,6 +66,8 @@ pub enum Outcome {
     Hosts(Vec<leasehold_proto::v1::HostResult>),
     /// What became of each lease of another server.
     Imported(Vec<leasehold_proto::v1::ImportResult>),
+    /// So many rows of names have changed.
+    Names(u32),
     /// Events are in the journal.
     Noted,
     /// A frontend is drained from now on, or serves again; it was so already with `changed: false`.

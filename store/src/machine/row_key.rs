@@ -22,6 +22,7 @@ pub(super) enum RowKey {
     Reservation(Prefix),
     Handover,
     Event(u64),
+    Name(u128),
 }
 
 impl RowKey {
@@ -59,8 +60,8 @@ impl RowKey {
             }
             Self::Written => key.push(10),
             Self::Handover => key.push(16),
-            Self::Registration(address) => {
-                key.push(11);
+            Self::Registration(address) | Self::Name(address) => {
+                key.push(if matches!(self, Self::Name(_)) { 18 } else { 11 });
                 key.extend(address.to_be_bytes());
             }
             Self::GrantedBefore(first) => {
@@ -118,6 +119,7 @@ impl RowKey {
             15 => Self::Reservation(prefix(rest)?),
             16 => Self::Handover,
             17 => Self::Event(number(rest)?),
+            18 => Self::Name(rest.try_into().map(u128::from_be_bytes).ok()?),
             _ => return None,
         })
     }

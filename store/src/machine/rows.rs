@@ -53,6 +53,7 @@ impl Machine {
         changed.extend(self.hosts.take_changed().into_iter().map(RowKey::Host));
         changed.extend(self.reservations.take_changed().into_iter().map(RowKey::Reservation));
         changed.extend(self.journal.take_changed().into_iter().map(RowKey::Event));
+        changed.extend(self.dns.take_changed().into_iter().map(RowKey::Name));
         changed.sort();
         changed.dedup();
         let rows = changed.into_iter().map(|key| Row { key: key.encode(), value: self.row(key) });
@@ -77,7 +78,8 @@ impl Machine {
             .chain(self.hosts.keys().map(|k| RowKey::Host(*k)))
             .chain(self.reservations.keys().map(|k| RowKey::Reservation(*k)))
             .chain([RowKey::Handover])
-            .chain(self.journal.keys().map(|k| RowKey::Event(*k)));
+            .chain(self.journal.keys().map(|k| RowKey::Event(*k)))
+            .chain(self.dns.keys().map(|k| RowKey::Name(*k)));
         keys.filter_map(|k| self.row(k).map(|value| (k.encode(), value)))
     }
 
@@ -111,6 +113,7 @@ impl Machine {
             }
             RowKey::Handover => self.old_frontends.to_row(self.format())?.encode_to_vec(),
             RowKey::Version(number) => self.versions.get(&number)?.encode_to_vec(),
+            RowKey::Name(address) => self.dns.get(&address)?.encode_to_vec(),
             RowKey::Event(number) => self.journal.get(&number)?.encode_to_vec(),
             RowKey::Host(number) => v1::Host::from(self.hosts.get(&number)?.as_ref()).encode_to_vec(),
             RowKey::Reservation(prefix) => self.reservations.get(&prefix)?.to_row().encode_to_vec(),
@@ -215,6 +218,7 @@ impl Machine {
                 self.old_frontends = OldFrontends::from_row(&row).map_err(text)?;
             }
             RowKey::Version(number) => self.versions.read(number, decode(value)?),
+            RowKey::Name(address) => self.dns.read(address, FromDisk(decode(value)?)),
             RowKey::Event(number) => self.journal.read(number, decode(value)?),
             RowKey::Host(number) => {
                 self.hosts.read(number, FromDisk((&decode::<v1::Host>(value)?).try_into().map_err(text)?))

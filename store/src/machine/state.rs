@@ -7,6 +7,7 @@ use super::due::Reminders;
 use super::handover::OldFrontends;
 use super::hosts::{HostTable, ReservationTable};
 use super::leases::{Conflict, LeaseTable};
+use super::names::NameTable;
 use super::network::{Allowances, PoolTable, Unsettled};
 use super::ranges::RangeTable;
 use super::reconfigure::Reconfigure;
@@ -45,6 +46,7 @@ pub struct Machine {
     pub(super) leases: LeaseTable,
     pub(super) hosts: HostTable,
     pub(super) reservations: ReservationTable,
+    pub(super) dns: NameTable,
     /// By address (RFC 9686).
     pub(super) registrations: Records<u128, Arc<Registration>>,
     /// Drained frontends. They give their ranges back and get no new ones until they are told to serve again.

@@ -1,5 +1,6 @@
 //! The configuration of a store node, and the errors that keep it from starting.
 
+use super::dns::{Keys, KeysError};
 use super::export::ExportError;
 use super::founding::{RestoreFrom, read_export};
 use crate::history::{HistoryConfig, HistoryError};
@@ -36,6 +37,8 @@ pub struct StoreConfig {
     pub limits: DiskLimits,
     /// Whether the node keeps a history.
     pub history: Option<HistoryConfig>,
+    /// The file with the keys that sign DNS updates.
+    pub dns_keys: Option<PathBuf>,
     /// Found a blank cluster from the export of an old one, whose quorum is lost for good.
     pub restore: Option<RestoreFrom>,
 }
@@ -70,6 +73,9 @@ pub enum StartError {
     /// The export from which the cluster is to be founded cannot be used.
     #[error("the cluster cannot be founded from its export: {0}")]
     Export(#[from] ExportError),
+    /// The keys for DNS updates cannot be read.
+    #[error(transparent)]
+    DnsKeys(#[from] KeysError),
     /// The history cannot be opened.
     #[error(transparent)]
     History(#[from] HistoryError),
@@ -122,6 +128,14 @@ impl StoreConfig {
             read_export(&from.file, &self.cluster)?;
         }
         Ok(())
+    }
+
+    /// Reads the keys for DNS updates, if there is such a file.
+    ///
+    /// # Errors
+    /// The node would not start with it.
+    pub fn check_dns_keys(&self) -> Result<(), KeysError> {
+        self.dns_keys.as_deref().map_or(Ok(()), |file| Keys::read(file).map(drop))
     }
 
     /// Opens the certificates, and checks that they belong to this node.

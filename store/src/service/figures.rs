@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use super::admin::{view, warnings};
 use super::replica::{Replica, lock};
 use crate::history::{History, HistoryFigures};
-use crate::machine::{Counters, PoolView};
+use crate::machine::{Counters, NameCounts, PoolView};
 use crate::raft::{DiskFigures, NodeMetrics, RaftNode};
 use crate::rocks::Space;
 
@@ -58,6 +58,8 @@ pub struct ClusterFigures {
     pub relationships: Vec<v1::RelationshipStatus>,
     /// Each configured frontend.
     pub frontends: Vec<PartnerFigures>,
+    /// The names of leases in the DNS.
+    pub names: NameCounts,
     /// How many warnings `leasehold admin status` shows.
     pub warnings: usize,
 }
@@ -90,6 +92,7 @@ pub(super) fn now(node: &RaftNode<Replica>, surroundings: Surroundings) -> Store
             .liveness()
             .map(|(name, is_live)| PartnerFigures { is_draining: machine.is_draining(&name), name, is_live })
             .collect(),
+        names: machine.name_counts(),
         warnings: warnings::all(&replica, &raft, &processes, &[]).len(),
     });
     let network_version = machine.network().map_or(0, |network| network.version);

@@ -237,7 +237,8 @@ impl Leader {
             commands.push(events);
         }
         let unix_ms = replica.unix_ms_for_entry();
-        let due = replica.machine.next_due().is_some_and(|due| due <= stamp);
+        let due = replica.machine.next_due().is_some_and(|due| due <= stamp)
+            || replica.recent.open_second_ends_ms().is_some_and(|ends| ends <= unix_ms);
         drop(replica);
         if spreads {
             self.last_spread = now;
@@ -329,7 +330,10 @@ impl Leader {
         // If there is no room for another entry, one that is under way has to finish first.
         let looks = replica.machine.spreads() && self.in_flight.len() < IN_FLIGHT;
         let spread = if looks { self.last_spread + SPREAD_PAUSE } else { LocalTime::NEVER };
-        let pause = hub.min(due).min(spread).saturating_since(now).min(STATES_EVERY);
+        let second = replica.recent.open_second_ends_ms().map(|ends| ends.saturating_sub(clock::unix_ms()));
+        let second =
+            second.map_or(STATES_EVERY, |ms| Duration::from_millis(ms).clamp(TICK_PAUSE, STATES_EVERY));
+        let pause = hub.min(due).min(spread).saturating_since(now).min(second);
         replica.planned = now + pause;
         pause
     }

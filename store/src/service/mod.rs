@@ -11,12 +11,14 @@
 mod admin;
 mod clock;
 mod config;
+mod dns;
 pub mod export;
 mod figures;
 mod founding;
 mod history_upkeep;
 mod journal;
 mod leader;
+mod leases;
 mod node;
 mod outbound;
 mod relationship_states;
@@ -29,6 +31,7 @@ mod under_way;
 
 pub use admin::LEADER_METADATA;
 pub use config::{StartError, StoreConfig};
+pub use dns::KeysError;
 pub use figures::{ClusterFigures, PartnerFigures, StoreFigures, Surroundings};
 pub use founding::RestoreFrom;
 pub use node::{Running, StopReason, StoreProcess};

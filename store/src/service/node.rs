@@ -12,9 +12,11 @@
 
 use super::admin::AdminService;
 use super::config::{StartError, StoreConfig};
+use super::dns::Updater;
 use super::figures::{self, Looker, StoreFigures, Surroundings};
 use super::history_upkeep;
 use super::leader::Leader;
+use super::leases::LeasesService;
 use super::replica::{Replica, SharedReplica, lock};
 use super::session::{MESSAGE_BYTES_MAX, SessionService};
 use crate::history::{History, HistoryConfig, HistoryError};
@@ -23,10 +25,12 @@ use crate::raft::{self, MAX_MESSAGE_BYTES, NodeMetrics, RaftNode};
 use crate::rocks::DiskError;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use leasehold_proto::feed::PIECE_LEN_MAX;
 use leasehold_proto::tls::{self, ConnectionLimits, Incoming};
 use leasehold_proto::v1::ProcessInfo;
 use leasehold_proto::v1::admin_server::AdminServer;
 use leasehold_proto::v1::frontend_session_server::FrontendSessionServer;
+use leasehold_proto::v1::leases_server::LeasesServer;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use std::fmt;
 use std::io;
@@ -92,6 +96,7 @@ impl StoreProcess {
     async fn started(config: StoreConfig) -> Result<Running, StartError> {
         let security = config.open_security()?;
         config.check_export()?;
+        config.check_dns_keys()?;
         raise_file_limit();
         let listener = bind(config.listen).await?;
         let incoming = tls::listen(listener, &security, ConnectionLimits::default())?;
@@ -119,6 +124,8 @@ impl StoreProcess {
         let (commands, waiting) = mpsc::channel(ADMIN_QUEUE);
         let (sender, leading) = watch::channel(false);
         let leader = Leader::new(node.clone(), &config, wake, waiting, sender);
+        let updater = Updater::new(node.clone(), commands.clone(), config.dns_keys.clone());
+        let leases = LeasesService::new(node.clone());
         let admin = AdminService {
             node: node.clone(),
             replica: Arc::clone(&replica),
@@ -146,6 +153,7 @@ impl StoreProcess {
                     .max_decoding_message_size(MAX_MESSAGE_BYTES)
                     .max_encoding_message_size(MAX_MESSAGE_BYTES),
             )
+            .add_service(LeasesServer::new(leases.clone()).max_encoding_message_size(PIECE_LEN_MAX))
             .add_service(node.service())
             .add_service(health_service)
             .add_service(reflection);
@@ -156,6 +164,8 @@ impl StoreProcess {
             Looker { node: node.clone(), security, data_dir, write_allowed, history: history.clone() };
         let mut tasks = vec![
             tokio::spawn(looker.run(seen)),
+            tokio::spawn(leases.follow()),
+            tokio::spawn(updater.run(leading.clone())),
             tokio::spawn(lead(leader, ended.clone())),
             tokio::spawn(report_health(health, leading.clone())),
             tokio::spawn(watch_failures(node.stopped(), broken, ended)),

@@ -8,6 +8,7 @@
 
 use super::clock;
 use super::leader::size;
+use super::leases::{Moment, Recent};
 use super::outbound::{Outbound, Put};
 use super::traces::Callers;
 use crate::history::{AppliedChanges, Clocks, History};
@@ -54,6 +55,11 @@ pub(crate) struct Replica {
     /// What frontends last said of themselves.
     pub(super) frontend_processes: BTreeMap<FrontendId, v1::ProcessInfo>,
     pub(super) history: Option<Arc<History>>,
+    pub(super) recent: Recent,
+    /// Is told when DNS updates wait.
+    pub(super) names_wait: Arc<Notify>,
+    /// On the leader: why the updates of a zone wait.
+    pub(super) zone_problems: BTreeMap<String, String>,
     /// The time of day of the last entry applied; 0 if it is not known.
     last_unix_ms: u64,
     /// The value of the hub's `judgements` when `states` was last updated, and when that was.
@@ -96,6 +102,9 @@ impl Replica {
             frontend_processes: BTreeMap::new(),
             last_event_proposed: 0,
             history: None,
+            recent: Recent::default(),
+            names_wait: Arc::default(),
+            zone_problems: BTreeMap::new(),
             last_unix_ms: 0,
             judged: 0,
             judged_at: LocalTime::ZERO,
@@ -143,6 +152,11 @@ impl Replica {
         (self.machine.cluster().map_or(0, |(_, incarnation)| incarnation.into()), self.machine.applied().0)
     }
 
+    fn moment(&self) -> Moment {
+        let (incarnation, index) = self.position();
+        Moment { incarnation, index, time: self.machine.time(), unix_ms: self.last_unix_ms }
+    }
+
     /// Begins to lead as the node of this name.
     pub(super) fn lead(&mut self, now: LocalTime, name: &str, term: u64) {
         // Each leader judges anew.
@@ -160,6 +174,7 @@ impl Replica {
         self.unnoted.clear();
         self.last_event_proposed = 0;
         self.frontend_processes.clear();
+        self.zone_problems.clear();
         self.hub.follow(leader_address);
         self.callers.clear();
         self.hand_on();
@@ -343,7 +358,7 @@ impl Replicated for Replica {
         };
         let index = LogIndex(log_index);
         self.last_unix_ms = batch.unix_ms;
-        let applied = match &self.history {
+        let mut applied = match &self.history {
             None => self.machine.apply(index, &batch),
             Some(history) => {
                 let (applied, changes) = self.machine.apply_with_changes(index, &batch);
@@ -353,6 +368,10 @@ impl Replicated for Replica {
                 applied
             }
         };
+        self.recent.applied(self.moment(), std::mem::take(&mut applied.held));
+        if self.machine.zones_waited_for().next().is_some() {
+            self.names_wait.notify_one();
+        }
         self.hub.applied(clock::now(), index, &applied, &self.machine);
         self.hand_on();
         raft::AppliedEntry { outcome: applied.outcomes, rows: applied.rows }
@@ -365,6 +384,7 @@ impl Replicated for Replica {
     fn replace(&mut self, machine: Machine) -> Machine {
         let old = std::mem::replace(&mut self.machine, machine);
         self.last_unix_ms = 0;
+        self.recent.begin_at(self.moment());
         if let Some(history) = &self.history {
             history.loaded(self.position());
         }

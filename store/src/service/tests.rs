@@ -76,6 +76,7 @@ async fn fo_907_an_export_that_cannot_be_used_is_told_before_anything_starts_and
     let folder = tempfile::tempdir().unwrap();
     let (data_dir, file) = (folder.path().join("data"), folder.path().join("export"));
     let config = StoreConfig {
+        dns_keys: None,
         cluster: "berlin".into(),
         name: "a".into(),
         data_dir: data_dir.clone(),

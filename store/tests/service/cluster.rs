@@ -75,6 +75,7 @@ impl Cluster {
         let own = self.nodes.iter().find(|n| n.name == name).unwrap();
         let small = 4 << 20;
         StoreConfig {
+            dns_keys: None,
             cluster: "berlin".into(),
             name: name.into(),
             data_dir: self.folder.path().join(name),

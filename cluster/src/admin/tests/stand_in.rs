@@ -270,6 +270,20 @@ impl Admin for Node {
         Ok(Response::new(v1::ListPoolsAnswer { pools: vec![pool], cluster_time_ms: 1_000 }))
     }
 
+    async fn list_names(
+        &self,
+        _: Request<v1::ListNamesRequest>,
+    ) -> Result<Response<v1::ListNamesAnswer>, Status> {
+        Err(Status::unimplemented("tests/tests/neighbours asks a real store"))
+    }
+
+    async fn repeat_names(
+        &self,
+        _: Request<v1::RepeatNames>,
+    ) -> Result<Response<v1::RepeatNamesAnswer>, Status> {
+        Err(Status::unimplemented("tests/tests/neighbours asks a real store"))
+    }
+
     async fn list_registrations(
         &self,
         request: Request<v1::ListRegistrationsRequest>,

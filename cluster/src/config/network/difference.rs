@@ -16,7 +16,8 @@ use crate::output::harmless;
 
 /// The tables of which a file has any number, in the order of the file, with the words for one of them. `true`: the
 /// first one that fits counts, so their order means something.
-const ITEMS: [(&str, &str, bool); 6] = [
+const ITEMS: [(&str, &str, bool); 7] = [
+    ("zone", "zone", false),
     ("option", "definition of option", false),
     ("class", "class", true),
     ("host", "host", false),

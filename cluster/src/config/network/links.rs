@@ -4,6 +4,7 @@ use leasehold_proto::network::keys::{LIMITS, LINK};
 use leasehold_proto::v1;
 
 use super::clients::TESTS;
+use super::dns::read_names;
 use super::keys::{read, read_lifetimes, read_table};
 use super::place::Places;
 use super::values::{parse_hex_or_text, parse_prefix};
@@ -37,17 +38,6 @@ impl NetworkReader {
         self.links.push(places);
         self.wire.links.push(link);
     }
-}
-
-/// Reads a `names` table. Even an empty one says something: clients are told their names.
-pub(super) fn read_names(table: Option<Table<'_>>, places: &mut Places) -> Option<v1::Names> {
-    let mut table = table?;
-    places.add("names.", &table);
-    let [domain, prefix] =
-        ["domain", "prefix"].map(|key| table.string(key).map(|text| text.value).unwrap_or_default());
-    let replace = table.bool("replace").is_some_and(|flag| flag.value);
-    table.done();
-    Some(v1::Names { domain, prefix, replace })
 }
 
 /// Reads what a relay must say for the link to be chosen (SV-153). An empty selector would match every relay.

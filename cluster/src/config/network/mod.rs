@@ -7,6 +7,7 @@
 mod advice;
 mod clients;
 mod difference;
+mod dns;
 mod host_cells;
 mod hosts;
 mod identity;
@@ -38,7 +39,7 @@ use super::syntax::parse;
 use keys::{narrow, read, read_lifetimes, read_table};
 use place::Places;
 use unread::Unread;
-use values::parse_prefix_or_address;
+pub(crate) use values::parse_prefix_or_address;
 
 pub(crate) use advice::hardware_address;
 
@@ -121,6 +122,7 @@ struct NetworkReader {
     links: Vec<Places>,
     pools: Vec<Places>,
     relationships: Vec<Places>,
+    zones: Vec<Places>,
     auto: Option<Places>,
     /// Whether something required is missing or unreadable. Then no network is returned, even if all rules hold.
     incomplete: bool,
@@ -139,7 +141,10 @@ impl NetworkReader {
         }
         self.wire.limits = read_table(root.table("limits"), LIMITS);
         self.wire.lifetimes = read_lifetimes(root.table("lifetimes"), &mut self.global);
-        self.wire.names = links::read_names(root.table("names"), &mut self.global);
+        self.wire.names = dns::read_names(root.table("names"), &mut self.global);
+        for table in root.tables("zone") {
+            self.read_zone(table);
+        }
         self.read_definitions(root.tables("option"));
         let mut global = std::mem::take(&mut self.global);
         self.wire.options = self.read_options(root.table("options"), &mut global);
@@ -252,6 +257,7 @@ impl NetworkReader {
         let places = match error.item {
             Item::Global => Some(&self.global),
             Item::Link(i) => self.links.get(i),
+            Item::Zone(i) => self.zones.get(i),
             Item::Pool(i) => self.pools.get(i),
             Item::Relationship(i) => self.relationships.get(i),
             Item::Auto => self.auto.as_ref(),

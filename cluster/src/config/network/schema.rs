@@ -25,6 +25,7 @@ server = {}
 limits = {}
 lifetimes = {}
 names = {}
+zone = [{}]
 option = [{ name = "a", code = 65000, type = "string" }]
 options = { raw = {} }
 class = [{ limits = {} }]
@@ -43,13 +44,14 @@ auto = {}
 const DOCUMENT: &str = include_str!("../../../../docs/network-file.md");
 
 /// The headings under which the document explains the keys of a table.
-const HEADINGS: [(&str, &str); 19] = [
+const HEADINGS: [(&str, &str); 20] = [
     ("timing", "[timing]"),
     ("server", "[server]"),
     ("limits", "Limits"),
     ("lifetimes", "Lifetimes"),
     ("names", "Names"),
     ("link.names", "Names"),
+    ("zone", "[[zone]]"),
     ("option", "[[option]]"),
     ("options", "Options"),
     ("class", "[[class]]"),

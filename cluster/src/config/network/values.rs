@@ -77,7 +77,7 @@ pub(super) fn parse_hex_or_text(text: &str) -> Result<Vec<u8>, String> {
 }
 
 /// Reads a prefix, or a single address.
-pub(super) fn parse_prefix_or_address(text: &str) -> Result<Prefix, String> {
+pub(crate) fn parse_prefix_or_address(text: &str) -> Result<Prefix, String> {
     if text.contains('/') { parse_prefix(text) } else { parse_ipv6(text).map(Prefix::address) }
 }
 

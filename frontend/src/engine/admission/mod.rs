@@ -30,7 +30,7 @@ use siphasher::sip::SipHasher13;
 use class_queue::{ClassQueue, SOURCE_QUEUES};
 use peek::Peeked;
 pub(in crate::engine) use peek::peek;
-pub use peek::{Class, class_of};
+pub use peek::{Class, class_of, type_of};
 pub use slots::BUFFER_KEPT_LEN;
 use slots::{SlotIndex, Slots};
 

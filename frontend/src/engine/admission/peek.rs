@@ -66,6 +66,12 @@ pub fn class_of(bytes: &[u8]) -> Class {
     peek(bytes).class
 }
 
+/// The type of the message inside a datagram's relay levels.
+#[must_use]
+pub fn type_of(bytes: &[u8]) -> Option<u8> {
+    peek(bytes).message.map(|header| header[0])
+}
+
 pub(in crate::engine) fn peek(bytes: &[u8]) -> Peeked<'_> {
     let mut innermost_relay = None;
     let mut payload = bytes;

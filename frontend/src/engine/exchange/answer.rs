@@ -5,7 +5,7 @@
 //! A Reply that has to wait for the commit is held.
 
 use super::claim::{Claimed, LinkAndServer};
-use super::classes::{Admitted, Classes, Sender, Standing, lifetimes_of, preference_of};
+use super::classes::{Admitted, Classes, Sender, Standing, lifetimes_of, name_by_rule, preference_of};
 use super::context::Context;
 use super::desk::{Desk, Handled, Occasion};
 use super::held::ReplyTerms;
@@ -15,7 +15,7 @@ use super::plan::{IaAnswer, Plan};
 use super::second_best::{may_change_server, served};
 use super::turn::other_servers;
 use super::{
-    confirm, decline, fixed, legacy, rebind, register, release, renew, reply, request, solicit, traced,
+    confirm, decline, fixed, legacy, names, rebind, register, release, renew, reply, request, solicit, traced,
 };
 use crate::codec::wire::opt;
 use crate::codec::{Discard, MessageKind, TemporaryIa};
@@ -163,6 +163,13 @@ impl<S: ReplySink> Desk<'_, S> {
             at.topology.classes.needs_pools.then(|| self.classes_by_pools(&cx, &plan, sender, admitted));
         let classes = with_late.as_ref().unwrap_or(&admitted.classes);
         cx.preference = preference_of(at.topology.network(), classes).unwrap_or(cx.relationship.preference);
+        if names::may_have_one(&cx) {
+            let (network, interfaces) = (at.topology.network(), self.local.interfaces());
+            let standing = Standing { network, interfaces, link: cx.link, host: cx.host, leased: None };
+            cx.name =
+                names::choose(&cx, &plan, name_by_rule(sender, &standing, classes).as_deref()).map(Box::new);
+            names::note(&cx, self.leases, &plan);
+        }
         let pools = || pools_with_leases(&cx, self.leases, &plan);
         let of_host =
             cx.host.map(|host| &host.settings().options).filter(|own| !own.is_empty()).map(OptionSet::of);
@@ -274,6 +281,7 @@ impl<S: ReplySink> Desk<'_, S> {
             host: admitted.host.as_deref(),
             limits: admitted.limits.as_ref(),
             preference: 0,
+            name: None,
             sole_server: at.topology.relationships_on(at.link) == 1,
             duid,
             client_hash: admitted.client_hash,

@@ -123,6 +123,21 @@ impl ClassIndex {
     }
 }
 
+/// The value of the link's rule for names, if it has one.
+pub(super) fn name_by_rule(
+    sender: Sender<'_, '_>,
+    standing: &Standing<'_>,
+    classes: &Classes,
+) -> Option<Vec<u8>> {
+    let rule = standing.link.names.as_ref()?.rule.as_ref()?;
+    let levels = sender.relay.map(RelayChain::levels).unwrap_or_default();
+    let relays: SmallVec<[_; 2]> = levels.iter().map(relay_facts).collect();
+    let facts = facts(sender, standing, &relays);
+    let mut judge = Judge::new(&facts);
+    judge.classes.clone_from(classes);
+    judge.value_of(rule)
+}
+
 fn relay_facts<'m>(level: &RelayLevel<'m>) -> RelayFacts<'m> {
     RelayFacts {
         link_address: level.header.link_address.octets(),

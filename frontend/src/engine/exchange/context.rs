@@ -6,6 +6,7 @@
 //! nothing.
 
 use super::link_pools::OpenPools;
+use super::names::Name;
 use super::pools::Topology;
 use super::reconfigure::Offer;
 use crate::codec::wire::{msg, opt};
@@ -65,6 +66,8 @@ pub(super) struct Context<'a, 'm> {
     pub(super) source: (Ipv6Addr, u16),
     /// What the answer says of Reconfigure.
     pub(super) reconfigure: Offer,
+    /// The client's name, once the leases are chosen.
+    pub(super) name: Option<Box<Name>>,
     /// How the client was reached, for a client that does not accept Reconfigure. Built when the first lease needs it.
     pub(super) extra: OnceCell<Option<Arc<LeaseExtra>>>,
     /// The same for a client that accepts Reconfigure and has its key.
@@ -120,7 +123,11 @@ impl<'a> Context<'a, '_> {
 
     fn extra_if(&self, noted: bool) -> Option<Arc<LeaseExtra>> {
         let cell = if noted { &self.extra_noted } else { &self.extra };
-        cell.get_or_init(|| extra_of(self.relay, self.source, noted)).clone()
+        let is_router = || self.message.ias.iter().any(|ia| ia.kind == IaKind::Pd);
+        let extra = || {
+            (noted || self.relay.is_some() || is_router()).then(|| extra_of(self.relay, self.source, noted))
+        };
+        cell.get_or_init(extra).clone()
     }
 
     /// R7: whether the store may be asked about one more lease. `is_on_record`: the IA is known to have had it. Anybody
@@ -215,18 +222,14 @@ pub(super) fn length_hint(ia: &Ia<'_>) -> Option<u8> {
     bare.map(|lease| lease.len_bits)
 }
 
-/// The rare fields of a lease whose client was heard through these relays, or directly. `None` for a direct client
-/// without Reconfigure; for all others this costs two allocations. `source`: where the datagram came from.
+/// The rare fields of a lease whose client was heard through these relays, or directly. A direct client has them only
+/// for Reconfigure, or as the next hop of its prefixes. They cost up to two allocations. `source`: where the datagram came from.
 /// `reconfigure`: the client accepts Reconfigure and has its key.
-fn extra_of(
-    relay: Option<&RelayChain<'_>>,
-    source: (Ipv6Addr, u16),
-    reconfigure: bool,
-) -> Option<Arc<LeaseExtra>> {
+fn extra_of(relay: Option<&RelayChain<'_>>, source: (Ipv6Addr, u16), reconfigure: bool) -> Arc<LeaseExtra> {
     let Some(chain) = relay else {
         let direct =
             RelayData { peer_address: source.0.to_bits(), relay_chain: Vec::new(), relay_source: None };
-        return reconfigure.then(|| Arc::new(LeaseExtra { relay: Some(direct), reconfigure, name: None }));
+        return Arc::new(LeaseExtra { relay: Some(direct), reconfigure, name: None });
     };
     let mut relay_chain = Vec::new();
     // If the chain is too long, the lease is recorded without it. Then no Reconfigure can reach the client.
@@ -237,7 +240,7 @@ fn extra_of(
     let peer_address = chain.innermost().header.peer_address.to_bits();
     let relay_source = Some((source.0.to_bits(), chain.reply_port(source.1)));
     let relay = Some(RelayData { peer_address, relay_chain, relay_source });
-    Some(Arc::new(LeaseExtra { relay, reconfigure: reconfigure && has_way_back, name: None }))
+    Arc::new(LeaseExtra { relay, reconfigure: reconfigure && has_way_back, name: None })
 }
 
 /// Writes the chain of relays in the form that the lease record keeps (LQ-07, SV-406): the Relay-forward levels as

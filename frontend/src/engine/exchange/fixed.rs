@@ -57,6 +57,7 @@ fn answer_host(
             let held = listed.first().filter(|_| !listed.contains(&prefix)).unwrap_or(&prefix);
             let may_have_key = cx.link.reconfigure && (!renews || leases.is_extra_of(ia_ref, *held));
             let extra = if may_have_key { cx.extra_of_held(leases, *held) } else { cx.extra() };
+            let extra = super::names::kept(cx, leases, (ia_ref, *held), extra);
             given = leases.promise_fixed(cx.now, ia_ref, offered, extra).ok_or(NoFixed::NotNow);
         }
         match given {

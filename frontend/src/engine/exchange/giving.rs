@@ -163,7 +163,7 @@ pub(super) fn extend_held(
     prefix: Prefix,
     answer: &mut IaAnswer,
 ) -> bool {
-    let extra = cx.extra_of_held(leases, prefix);
+    let extra = super::names::kept(cx, leases, (ia, prefix), cx.extra_of_held(leases, prefix));
     // A Request may follow a Release that only the partner has heard. The store must learn of its answer (R2).
     let may_be_cached = cx.topology.has_caches
         && matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind)

@@ -137,7 +137,7 @@ fn write_message(
     if !cx.temporary.is_empty() {
         legacy::write(cx, out)?;
     }
-    write_options(plan, cx, options, out, left_out)
+    write_options(cx, options, out, left_out)
 }
 
 fn write_ia(
@@ -171,7 +171,6 @@ fn write_ia(
 /// Writes the options that the client asked for and that have a value, and forced ones (SV-202), most important first.
 /// An option that would make the answer too long is left out (SV-113).
 fn write_options(
-    plan: &Plan,
     cx: &Context<'_, '_>,
     options: &[&OptionSet],
     out: &mut Writer<'_>,
@@ -196,7 +195,7 @@ fn write_options(
         send(opt::ADDR_REG_ENABLE, &[])?;
     }
     each_chosen(options, cx.message.oro, &mut send)?;
-    if let Some(name) = super::names::fqdn_option(cx, plan) {
+    if let Some(name) = super::names::fqdn_option(cx) {
         send(opt::CLIENT_FQDN, &name)?;
     }
     if cx.relay.is_some() {

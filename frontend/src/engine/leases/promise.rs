@@ -10,6 +10,7 @@ use leasehold_proto::lifetimes::{Desired, LifetimeWish, Promise, promise};
 use leasehold_proto::pool::{Pool, Timers};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
+use leasehold_proto::v1::NameState;
 use leasehold_proto::words::{BindingKey, Duid, PoolId, Prefix};
 use std::sync::Arc;
 
@@ -167,6 +168,22 @@ impl Leases {
             _ => known.preferred,
         };
         Some(Given { prefix, preferred: preferred.min(left), valid: left, timers: Timers::default() })
+    }
+
+    /// Changes the name of a lease that was promised a moment ago.
+    pub(in crate::engine) fn rename(&mut self, prefix: Prefix, name: NameState) {
+        let renamed = |extra: Option<&Arc<LeaseExtra>>| {
+            Some(Arc::new(LeaseExtra {
+                name: Some(name),
+                ..extra.map(|extra| LeaseExtra::clone(extra)).unwrap_or_default()
+            }))
+        };
+        if let Some(promise) = self.untold_fixed_promise(prefix) {
+            promise.extra = renamed(promise.extra.as_ref());
+        } else if let Some(at) = self.records.find(prefix) {
+            self.records.set_extra(at, renamed(self.records.get(at).and_then(Record::extra)));
+            self.make_dirty(at, UpdateKind::Promise, ClusterTime::ZERO, true);
+        }
     }
 
     /// The key of an IA's binding. If the DUID is known already, its octets are shared.

@@ -49,15 +49,28 @@ struct Parser<'t> {
 }
 
 pub(super) fn parse(text: &str, earlier: &[&str]) -> Parsed<(Test, Uses)> {
+    whole(text, earlier, "`and`, `or` or the end", |parser| parser.test(Parser::any))
+}
+
+pub(super) fn parse_value(text: &str, classes: &[&str]) -> Parsed<(Value, Uses)> {
+    whole(text, classes, "the end", |parser| parser.value(Parser::any))
+}
+
+fn whole<T>(
+    text: &str,
+    earlier: &[&str],
+    end: &str,
+    rule: fn(&mut Parser<'_>) -> Parsed<T>,
+) -> Parsed<(T, Uses)> {
     let mut parser = Parser { c: Cursor::new(text), earlier, uses: Uses::default(), depth: 0 };
     if text.len() > LEN_MAX {
         return Err(parser.c.error(format!("it is longer than {LEN_MAX} octets")));
     }
-    let test = parser.test(Parser::any)?;
+    let read = rule(&mut parser)?;
     if !parser.c.rest().is_empty() {
-        return Err(parser.c.expected("`and`, `or` or the end"));
+        return Err(parser.c.expected(end));
     }
-    Ok((test, parser.uses))
+    Ok((read, parser.uses))
 }
 
 impl Parser<'_> {

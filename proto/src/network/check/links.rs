@@ -1,17 +1,17 @@
 //! Rules for links: their prefixes, their selectors, and which classes are served there.
 
 use super::clients::{class_names, selector};
+use super::names::check_names;
 use super::options::options;
 use super::{Checker, Item, check_name, number};
 use crate::convert;
 use crate::network::{Limits, Link};
-use crate::options::encode_name;
 use crate::v1;
 use crate::words::LinkId;
 use std::collections::BTreeSet;
 
 pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
-    check_names(c, Item::Global, wire.names.as_ref());
+    let of_network = check_names(c, Item::Global, wire.names.as_ref(), wire);
     let mut names = BTreeSet::new();
     let mut links: Vec<Link> = Vec::new();
     for (i, link) in wire.links.iter().enumerate() {
@@ -33,7 +33,7 @@ pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
         }
         let options = options(c, item, link.options.as_ref());
         class_names(c, item, &link.classes);
-        check_names(c, item, link.names.as_ref());
+        let of_link = check_names(c, item, link.names.as_ref(), wire);
         links.push(Link {
             id: LinkId(number(link.id, i)),
             name: link.name.clone(),
@@ -47,23 +47,8 @@ pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
             require_reconfigure_accept: link.require_reconfigure_accept,
             register_addresses: link.register_addresses,
             other_servers: link.other_servers,
-            names: link.names.clone().or_else(|| wire.names.clone()),
+            names: of_link.or_else(|| of_network.clone()),
         });
     }
     links
-}
-
-/// The longest prefix that leaves room in its label for a dash and any address.
-const PREFIX_LEN_MAX: usize = 63 - 1 - 39;
-
-fn check_names(c: &mut Checker, item: Item, names: Option<&v1::Names>) {
-    let Some(v1::Names { domain, prefix, .. }) = names else { return };
-    for (field, text) in [("names.domain", domain), ("names.prefix", prefix)] {
-        if let Some(why) = encode_name(text).err().filter(|_| !text.is_empty()) {
-            c.fail(item, field, why);
-        }
-    }
-    if prefix.contains('.') || prefix.len() > PREFIX_LEN_MAX {
-        c.fail(item, "names.prefix", format!("has no dot, and at most {PREFIX_LEN_MAX} characters"));
-    }
 }

@@ -6,6 +6,7 @@ mod expressions;
 pub(super) mod hosts;
 mod lifetimes;
 mod links;
+mod names;
 mod options;
 mod options_since;
 mod overlaps;
@@ -45,6 +46,8 @@ pub enum Item {
     Host(usize),
     /// An option that the operator defined.
     Definition(usize),
+    /// A DNS zone.
+    Zone(usize),
     /// The `auto` section: relationships left to the store.
     Auto,
 }
@@ -61,6 +64,7 @@ impl std::fmt::Display for Item {
             Self::Class(i) => ("class", i),
             Self::Host(i) => ("host", i),
             Self::Definition(i) => ("option", i),
+            Self::Zone(i) => ("zone", i),
         };
         write!(f, "{table}[{}].", index + 1)
     }
@@ -146,6 +150,7 @@ pub(super) fn check(wire: &v1::Network) -> Result<Network, Vec<NetworkError>> {
     }
     let classes = clients::check_classes(&mut c, wire);
     let links = links::check_links(&mut c, wire);
+    names::check_zones(&mut c, &wire.zones);
     let (relationships, owner) = relationships::check_relationships(&mut c, wire);
     let auto = super::auto::check(wire, &mut |error| c.errors.push(error));
     let pools = pools::check_pools(&mut c, wire, &links, &owner);
@@ -176,7 +181,8 @@ pub(super) fn check(wire: &v1::Network) -> Result<Network, Vec<NetworkError>> {
         c.fail(Item::Global, "rho_ppm", "a clock that is off by more than 10 % cannot be worked with");
     }
     let pools: Vec<_> = pools.into_iter().map(|(_, p)| p).collect();
-    let positions = Positions::new(&links, &pools, &relationships);
+    let mut positions = Positions::new(&links, &pools, &relationships);
+    positions.zone_names = wire.zones.iter().map(|zone| zone.name.clone()).zip(0..).collect();
     let mut network = Network {
         positions,
         version: wire.version,

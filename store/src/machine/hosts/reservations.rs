@@ -1,6 +1,7 @@
 //! The table of reservations, and the rounds that check the waiting ones.
 
 use super::record::ReservationRecord;
+use crate::machine::held::Before;
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::records::Records;
 use crate::machine::rows::FromDisk;
@@ -25,6 +26,9 @@ pub(in crate::machine) struct ReservationTable {
     records: Records<Prefix, ReservationRecord>,
     lengths: Lengths,
     waiting: BTreeSet<Prefix>,
+    /// The fixed leases, by when they run out.
+    ends: BTreeSet<(ClusterTime, Prefix)>,
+    before: Before,
     /// The largest bounds that a reservation ever had.
     bounds_max: Option<FixedBounds>,
     /// The log index of the configuration in force. Not updated before the cluster's first reservation.
@@ -54,11 +58,13 @@ impl ReservationTable {
     /// Stores a record without telling the sessions.
     pub(super) fn put_untold(&mut self, record: ReservationRecord) {
         self.bounds_max = Some(record.shared.bounds.at_least(self.bounds_max.unwrap_or(FixedBounds::ZERO)));
+        self.note_before(record.shared.prefix);
         self.index(&record);
         self.records.insert(record.shared.prefix, record);
     }
 
     pub(super) fn remove(&mut self, prefix: Prefix, out: &mut Applied) {
+        self.note_before(prefix);
         if self.records.remove(&prefix).is_some() {
             self.lengths.remove(prefix);
             self.waiting.remove(&prefix);
@@ -66,8 +72,32 @@ impl ReservationTable {
         }
     }
 
+    /// Notes the fixed lease of a record that is about to change.
+    fn note_before(&mut self, prefix: Prefix) {
+        let lease = self.records.get(&prefix).and_then(|record| record.shared.lease.clone());
+        if let Some(lease) = &lease {
+            self.ends.remove(&(lease.valid_until, prefix));
+        }
+        self.before.push((prefix, lease));
+    }
+
+    pub(in crate::machine) fn take_before(&mut self) -> Before {
+        std::mem::take(&mut self.before)
+    }
+
+    /// The fixed leases whose ends lie between two moments.
+    pub(in crate::machine) fn running_out(
+        &self,
+        one: ClusterTime,
+        other: ClusterTime,
+    ) -> impl Iterator<Item = Prefix> {
+        let after = (Bound::Excluded((one.min(other), Prefix::address(u128::MAX))), Bound::Unbounded);
+        self.ends.range(after).take_while(move |(end, _)| *end <= one.max(other)).map(|(_, prefix)| *prefix)
+    }
+
     fn index(&mut self, record: &ReservationRecord) {
         let prefix = record.shared.prefix;
+        self.ends.extend(record.shared.lease.as_ref().map(|lease| (lease.valid_until, prefix)));
         if !self.records.contains_key(&prefix) {
             self.lengths.add(prefix);
         }

@@ -16,6 +16,7 @@ mod imported;
 
 mod lab;
 mod leases;
+mod names;
 mod reconfigure;
 mod registrations;
 mod removing;

@@ -302,6 +302,22 @@ impl Admin for AdminService {
         reservations::waits(&lock(&self.replica), request.get_ref()).map(Response::new)
     }
 
+    async fn list_names(
+        &self,
+        request: Request<v1::ListNamesRequest>,
+    ) -> Result<Response<v1::ListNamesAnswer>, Status> {
+        self.read(&request, request.get_ref().stale).await?;
+        super::names::piece(&lock(&self.replica), request.get_ref()).map(Response::new)
+    }
+
+    async fn repeat_names(
+        &self,
+        request: Request<v1::RepeatNames>,
+    ) -> Result<Response<v1::RepeatNamesAnswer>, Status> {
+        let by = operator(&require_role(&request, &[Role::Admin])?);
+        self.repeat_some_names(request.into_inner(), &by).await.map(Response::new)
+    }
+
     async fn list_registrations(
         &self,
         request: Request<v1::ListRegistrationsRequest>,

@@ -13,6 +13,7 @@ mod history;
 mod hosts;
 mod import;
 mod leases;
+mod names;
 mod network;
 mod pools;
 mod processes;

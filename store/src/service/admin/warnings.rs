@@ -47,6 +47,7 @@ pub(in crate::service) fn all(
         }));
         warnings.extend(unserved_links(replica));
         warnings.extend(full_pools(replica));
+        warnings.extend(names_not_updated(replica));
         warnings.extend(doubled(replica));
         warnings.extend(open_interfaces(replica));
         if let Some(network) = replica.machine.network() {
@@ -57,6 +58,16 @@ pub(in crate::service) fn all(
     }
     warnings.extend(processes::warnings(replica, nodes));
     warnings
+}
+
+fn names_not_updated(replica: &Replica) -> impl Iterator<Item = String> {
+    let waiting = replica
+        .zones_held_up()
+        .map(|(zone, problem)| format!("the DNS updates of zone {zone} wait: {problem}"));
+    let refused = replica.machine.name_counts().refused;
+    waiting.chain((refused > 0).then(|| {
+        format!("DNS servers have refused {refused} names: see `leasehold admin names --unfinished`")
+    }))
 }
 
 /// Store nodes that do not answer. If one more fails, the quorum may be lost.

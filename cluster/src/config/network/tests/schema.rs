@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::*;
 
 /// The tables of a file, each by its path in the schema and as a text that has the reader report an unknown key in it.
-const TABLES: [(&str, &str); 22] = [
+const TABLES: [(&str, &str); 23] = [
     ("", ""),
     ("timing", "[timing]"),
     ("server", "[server]"),
@@ -22,6 +22,7 @@ const TABLES: [(&str, &str); 22] = [
     ("link.select", "[[link]]\n[[link.select]]"),
     ("link.names", "[[link]]\n[link.names]"),
     ("names", "[names]"),
+    ("zone", "[[zone]]"),
     ("pool", "[[pool]]"),
     ("relationship", "[[relationship]]"),
     (

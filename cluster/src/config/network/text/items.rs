@@ -9,6 +9,7 @@ use leasehold_proto::v1;
 use leasehold_proto::words::IaKind;
 use serde::Serialize;
 
+use super::super::dns::NamesText;
 use super::options::OptionsText;
 use crate::config::network::clients::TESTS;
 use crate::config::network::hosts::known_by;
@@ -105,7 +106,7 @@ pub(super) struct LinkText {
     #[serde(skip_serializing_if = "KeyValues::is_empty")]
     lifetimes: KeyValues,
     #[serde(skip_serializing_if = "Option::is_none")]
-    names: Option<v1::Names>,
+    names: Option<NamesText>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     select: Vec<KeyValues>,
 }
@@ -129,7 +130,7 @@ impl LinkText {
             options: OptionsText::of(dictionary, wire.options.as_ref()),
             limits: KeyValues::sorted(LIMITS, &mut wire.limits.unwrap_or_default()),
             lifetimes: KeyValues::sorted(LIFETIMES, &mut wire.lifetimes.unwrap_or_default()),
-            names: wire.names,
+            names: wire.names.map(NamesText::of),
             select: selectors.into_iter().map(select).collect(),
         }
     }

@@ -14,6 +14,7 @@ use leasehold_proto::options::Dictionary;
 use leasehold_proto::v1;
 use serde::Serialize;
 
+use super::dns::NamesText;
 use super::keys::KeyValues;
 pub(super) use items::host;
 use items::{AutoText, ClassText, LinkText, PoolText, RelationshipText};
@@ -61,7 +62,9 @@ struct NetworkText {
     #[serde(skip_serializing_if = "KeyValues::is_empty")]
     lifetimes: KeyValues,
     #[serde(skip_serializing_if = "Option::is_none")]
-    names: Option<v1::Names>,
+    names: Option<NamesText>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    zone: Vec<v1::Zone>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     option: Vec<v1::OptionDefinition>,
     #[serde(skip_serializing_if = "OptionsText::is_empty")]
@@ -106,7 +109,8 @@ fn text(network: &Network) -> NetworkText {
         },
         limits: KeyValues::sorted(LIMITS, &mut wire.limits.unwrap_or_default()),
         lifetimes: KeyValues::sorted(LIFETIMES, &mut wire.lifetimes.unwrap_or_default()),
-        names: wire.names,
+        names: wire.names.map(NamesText::of),
+        zone: wire.zones,
         option: wire.definitions,
         options: OptionsText::of(&dictionary, wire.options.as_ref()),
         class: wire.classes.into_iter().map(|class| ClassText::of(&dictionary, class)).collect(),

@@ -124,6 +124,13 @@ impl Leases {
         true
     }
 
+    pub(in crate::engine::leases) fn untold_fixed_promise(
+        &mut self,
+        prefix: Prefix,
+    ) -> Option<&mut LeaseUpdate> {
+        self.fixed.untold.get_mut(prefix, Step::Promise)
+    }
+
     /// The rare fields that a fixed lease was last promised with.
     pub(in crate::engine::leases) fn extra_of_fixed(&self, prefix: Prefix) -> Option<&LeaseExtra> {
         self.last_extra(prefix).map(|(_, extra)| extra)

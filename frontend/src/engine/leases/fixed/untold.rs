@@ -29,6 +29,10 @@ impl Untold {
         self.0.get(&(prefix, step))
     }
 
+    pub(super) fn get_mut(&mut self, prefix: Prefix, step: Step) -> Option<&mut LeaseUpdate> {
+        self.0.get_mut(&(prefix, step))
+    }
+
     pub(super) fn add(&mut self, mut update: LeaseUpdate) {
         let step = match update.kind {
             UpdateKind::Promise => Step::Promise,

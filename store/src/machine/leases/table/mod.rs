@@ -5,6 +5,7 @@
 
 mod queues;
 
+use crate::machine::held::Before;
 use crate::machine::network::{PoolState, PoolTable};
 use crate::machine::ranges::RangeTable;
 use crate::machine::records::Records;
@@ -27,6 +28,7 @@ pub(in crate::machine) struct LeaseTable {
     acked_until_max: ClusterTime,
     by_binding: BTreeSet<(BindingKey, Prefix)>,
     counts: LeaseCounts,
+    before: Before,
     /// Every lease that ended and is not free yet. Others can sort them, but cannot add or remove one.
     pub(super) queues: FreeingQueues,
 }
@@ -79,6 +81,7 @@ impl LeaseTable {
         let prefix = lease.prefix;
         self.acked_until_max = self.acked_until_max.max(lease.acked_until);
         let old = self.records.get(&prefix).cloned();
+        self.before.push((prefix, old.clone()));
         if let Some(old) = &old {
             self.counts.count(old, pools, false);
             if old.state.awaits_freeing()
@@ -218,6 +221,10 @@ impl LeaseTable {
                 self.queues.enter(relationship, (lease.version, lease.prefix));
             }
         }
+    }
+
+    pub(in crate::machine) fn take_before(&mut self) -> Before {
+        std::mem::take(&mut self.before)
     }
 
     pub(in crate::machine) fn take_changed(&mut self) -> BTreeSet<Prefix> {

@@ -1,0 +1,144 @@
+//! `leasehold admin names`: the names of leases in the DNS, and how far their updates have come.
+
+use std::net::Ipv6Addr;
+
+use clap::{Args, Subcommand};
+use leasehold_proto::v1::{self, UpdateState};
+use leasehold_store::machine::NAMES_AT_ONCE;
+use serde::Serialize;
+
+use super::connect::StoreAccess;
+use super::table::{table, text};
+use super::{AdminCommand, hex, print};
+use crate::exit::Failure;
+use crate::output::{self, harmless};
+
+#[derive(Args, Debug)]
+pub(super) struct NamesCommand {
+    /// Only those whose updates wait, were refused, or found the name taken.
+    #[arg(long, global = true)]
+    unfinished: bool,
+    /// Only this name, as pc.example.com.
+    #[arg(long, global = true)]
+    name: Option<String>,
+    /// Only the name of this address.
+    #[arg(long, global = true)]
+    address: Option<Ipv6Addr>,
+    #[command(subcommand)]
+    action: Option<Action>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Send the updates again: without a filter all of them, as after a zone was lost.
+    Repeat,
+    /// Give up removals that are not done. Their records stay in the DNS.
+    Forget,
+}
+
+/// The JSON form, whose field names are stable.
+#[derive(Serialize)]
+struct NameView {
+    name: String,
+    address: Option<Ipv6Addr>,
+    duid: String,
+    ttl_secs: u32,
+    removing: bool,
+    forward: Option<UpdateView>,
+    reverse: Option<UpdateView>,
+}
+
+#[derive(Serialize)]
+struct UpdateView {
+    zone: String,
+    state: &'static str,
+    problem: Option<String>,
+}
+
+#[derive(Serialize)]
+struct Changed {
+    changed: u64,
+}
+
+fn view(row: &v1::NameRow) -> NameView {
+    let update = |update: &v1::ZoneUpdate| UpdateView {
+        zone: update.zone.clone(),
+        state: match update.state() {
+            UpdateState::Done => "done",
+            UpdateState::Taken => "taken",
+            UpdateState::Refused => "refused",
+            UpdateState::Waiting | UpdateState::Unspecified => "waiting",
+        },
+        problem: Some(update.problem.clone()).filter(|problem| !problem.is_empty()),
+    };
+    NameView {
+        name: row.fqdn.clone(),
+        address: <[u8; 16]>::try_from(&row.address[..]).ok().map(Ipv6Addr::from),
+        duid: hex(&row.duid),
+        ttl_secs: row.ttl_secs,
+        removing: row.removing,
+        forward: row.forward.as_ref().map(update),
+        reverse: row.reverse.as_ref().map(update),
+    }
+}
+
+fn words(views: &[NameView]) -> String {
+    let mut rows = table(["name", "address", "duid", "to be", "AAAA", "PTR", "problem"]);
+    for view in views {
+        let updates = [&view.forward, &view.reverse];
+        let [forward, reverse] =
+            updates.map(|update| update.as_ref().map_or("-", |update| update.state).to_owned());
+        let problem =
+            updates.into_iter().flatten().find_map(|update| update.problem.as_deref()).unwrap_or("-");
+        let address = view.address.map(|address| address.to_string()).unwrap_or_default();
+        let aim = if view.removing { "removed" } else { "added" }.to_owned();
+        rows.add_row([
+            harmless(&view.name),
+            address,
+            view.duid.clone(),
+            aim,
+            forward,
+            reverse,
+            harmless(problem),
+        ]);
+    }
+    text(&rows)
+}
+
+pub(super) async fn act(
+    command: &AdminCommand,
+    access: &StoreAccess,
+    names: &NamesCommand,
+) -> Result<String, Failure> {
+    let mut request = v1::ListNamesRequest {
+        stale: command.stale,
+        after: Vec::new(),
+        unfinished: names.unfinished,
+        fqdn: names.name.clone().unwrap_or_default(),
+        address: names.address.map(|address| address.octets().to_vec()).unwrap_or_default(),
+    };
+    let mut rows = Vec::new();
+    let zones = loop {
+        let answer = access.call(async |mut store| store.list_names(request.clone()).await).await?;
+        rows.extend(answer.names);
+        if answer.next.is_empty() {
+            break answer.zones;
+        }
+        request.after = answer.next;
+    };
+    for v1::ZoneUpdate { zone, problem, .. } in zones {
+        output::tell(harmless(&format!("warning: the updates of zone {zone} wait: {problem}")));
+    }
+    let Some(action) = &names.action else {
+        return print(command, &rows.iter().map(view).collect::<Vec<_>>(), |views| words(views));
+    };
+    let (forget, mut changed) = (matches!(action, Action::Forget), 0);
+    for piece in rows.chunks(NAMES_AT_ONCE) {
+        let order =
+            v1::RepeatNames { addresses: piece.iter().map(|row| row.address.clone()).collect(), forget };
+        changed +=
+            u64::from(access.call(async |mut store| store.repeat_names(order.clone()).await).await?.changed);
+    }
+    let what = if forget { "Removals given up" } else { "Names whose updates are sent again" };
+    print(command, &Changed { changed }, |done| format!("{what}: {}", done.changed))
+}

@@ -1,0 +1,85 @@
+//! `[leasequery]` in the file of a frontend.
+
+use leasehold_frontend::leasequery::LeasequeryConfig;
+use leasehold_proto::tls::TlsFiles;
+use serde::Serialize;
+
+use super::common::read_tls;
+use super::document::Table;
+use super::error::Source;
+use super::network::parse_prefix_or_address;
+
+/// Source: RFC 5460 §5.6.
+const CONNECTIONS: usize = 10;
+/// Each needs one of the 100 calls that a store node allows a connection.
+const CONNECTIONS_MAX: u64 = 64;
+
+pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Option<LeasequeryConfig> {
+    let mut table = root.table("leasequery")?;
+    if !table.has("allow") || table.is_empty_list("allow") {
+        table.missing("allow", "list who may ask, as [\"2001:db8:ff::/64\"]");
+    }
+    let allow = table.list("allow", parse_prefix_or_address).into_iter().map(|prefix| prefix.value).collect();
+    let [bulk, active, insecure] =
+        ["bulk", "active", "insecure"].map(|key| table.bool(key).is_some_and(|flag| flag.value));
+    let connections =
+        table.number("connections", 1, CONNECTIONS_MAX).and_then(|number| number.value.try_into().ok());
+    let withheld = table
+        .numbers("withheld", 1, u16::MAX.into())
+        .iter()
+        .filter_map(|code| code.value.try_into().ok())
+        .collect();
+    let has_tls = table.has("tls");
+    let tls = table.table("tls").and_then(|tls| read_tls(tls, source));
+    for (key, is_wrong, message) in [
+        ("active", active && !bulk, "needs `bulk = true`, since requestors begin with a bulk leasequery"),
+        (
+            "active",
+            active && !has_tls && !insecure,
+            "needs [leasequery.tls], or `insecure = true` to do without",
+        ),
+        ("tls", has_tls && !bulk, "is for TCP: write `bulk = true`"),
+    ] {
+        if is_wrong {
+            table.problem(table.place(key), key, message);
+        }
+    }
+    table.done();
+    Some(LeasequeryConfig {
+        allow,
+        bulk,
+        active,
+        insecure,
+        connections: connections.unwrap_or(CONNECTIONS),
+        withheld,
+        tls,
+    })
+}
+
+/// The table as it is written.
+#[derive(Serialize)]
+pub(super) struct LeasequeryText<'c> {
+    allow: Vec<String>,
+    bulk: bool,
+    active: bool,
+    insecure: bool,
+    connections: usize,
+    withheld: &'c [u16],
+    tls: Option<&'c TlsFiles>,
+}
+
+impl<'c> LeasequeryText<'c> {
+    pub(super) fn of(config: &'c LeasequeryConfig) -> Self {
+        let LeasequeryConfig { bulk, active, insecure, connections, .. } = *config;
+        let allow = config.allow.iter().map(ToString::to_string).collect();
+        Self {
+            allow,
+            bulk,
+            active,
+            insecure,
+            connections,
+            withheld: &config.withheld,
+            tls: config.tls.as_ref(),
+        }
+    }
+}

@@ -1,0 +1,252 @@
+//! `leasehold routes`: the delegated prefixes and their next hops, as lines or as routes of the kernel (docs/routes.md).
+//!
+//! It asks the store and no frontend. While the store is out of reach, the routes stay as they are.
+
+mod kernel;
+mod table;
+#[cfg(test)]
+mod tests;
+
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use leasehold_proto::feed::{Feed, FeedError, Watch};
+use leasehold_proto::v1::watch_leases_request::From;
+use leasehold_proto::v1::{HeldLease, LeaseSelection, Revision};
+use leasehold_proto::words::Prefix;
+use serde_json::json;
+
+use crate::admin::{Output, StoreArguments};
+use crate::config::parse_prefix_or_address;
+use crate::exit::{ExitKind, Failure};
+use crate::output;
+use kernel::Kernel;
+use table::{Change, Hop, RouteTable, Router};
+
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// How often the kernel's routes are compared with the wanted ones, if that takes little time.
+const MEND_EACH: Duration = Duration::from_secs(2);
+/// Comparing takes at most this part of the time.
+const MEND_SHARE: u32 = 50;
+const SELECTION: LeaseSelection = LeaseSelection { by: None, link_address: Vec::new(), only_prefixes: true };
+
+#[derive(Args, Debug)]
+pub(crate) struct RoutesCommand {
+    /// This router is on that link: its prefixes are routed to the clients themselves, on that interface. May be repeated.
+    #[arg(long, value_name = "NAME=LINK", value_parser = parse_interface)]
+    interface: Vec<(String, String)>,
+    /// With --interface: route the prefixes of other links to their relays, as without it.
+    #[arg(long, requires = "interface")]
+    upstream: bool,
+    /// Only the clients of relays with this address, or one in this prefix. May be repeated.
+    #[arg(long, value_name = "ADDRESS", value_parser = parse_prefix_or_address)]
+    relay: Vec<Prefix>,
+    /// One route for each pool, or each of its blocks of this length, to a relay of its prefixes. Only prefixes
+    /// behind other relays have routes of their own.
+    #[arg(long, value_name = "LENGTH", num_args = 0..=1, default_missing_value = "0", value_parser = clap::value_parser!(u8).range(..=128))]
+    aggregate: Option<u8>,
+    /// Keep the routes in the kernel, and print none.
+    #[arg(long)]
+    kernel: bool,
+    /// The kernel's routing table [default: main].
+    #[arg(long, requires = "kernel", value_parser = clap::value_parser!(u32).range(1..))]
+    table: Option<u32>,
+    /// The protocol number that marks the routes. Others with it and metric 2048 are removed from the table.
+    #[arg(long, requires = "kernel", default_value_t = 200, value_parser = clap::value_parser!(u8).range(5..))]
+    protocol: u8,
+    /// End after the present routes.
+    #[arg(long)]
+    once: bool,
+    /// Print only the changes after this revision, if the store still remembers them.
+    #[arg(long, value_name = "REVISION", conflicts_with_all = ["kernel", "aggregate", "once"], value_parser = parse_revision)]
+    after: Option<Revision>,
+    /// How to print.
+    #[arg(long, value_enum, default_value_t = Output::Table)]
+    output: Output,
+    #[command(flatten)]
+    store: StoreArguments,
+}
+
+fn parse_interface(text: &str) -> Result<(String, String), String> {
+    let fits = |name: &str| {
+        (1..=15).contains(&name.len())
+            && name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.@".contains(&b))
+    };
+    let both = text.split_once('=').filter(|(name, link)| fits(name) && !link.is_empty());
+    both.map(|(name, link)| (link.to_owned(), name.to_owned()))
+        .ok_or_else(|| "write the interface and its link, as eth1=lan".to_owned())
+}
+
+fn parse_revision(text: &str) -> Result<Revision, String> {
+    let read = text
+        .split_once('.')
+        .and_then(|(incarnation, index)| Some((incarnation.parse().ok()?, index.parse().ok()?)));
+    read.map(|(incarnation, index)| Revision { incarnation, index })
+        .ok_or_else(|| "write it as it was printed, as 1.4711".to_owned())
+}
+
+pub(crate) fn run(command: &RoutesCommand) -> Result<(), Failure> {
+    let access = command.store.access()?;
+    let router = Router {
+        interfaces: command.interface.iter().cloned().collect(),
+        relays: command.relay.clone(),
+        is_upstream: command.upstream || command.interface.is_empty(),
+    };
+    let kernel = command.kernel.then_some(Kernel {
+        table: command.table.unwrap_or(libc::RT_TABLE_MAIN.into()),
+        protocol: command.protocol,
+    });
+    crate::cli::runtime()?.block_on(async {
+        let feed = access.feed().map_err(|error| Failure::new(ExitKind::Configuration, error))?;
+        let table = RouteTable::new(router, command.aggregate);
+        Follower { command, feed, table, kernel, mend_at: Instant::now(), problems: [None, None] }
+            .follow()
+            .await
+    })
+}
+
+struct Follower<'c> {
+    command: &'c RoutesCommand,
+    feed: Feed,
+    table: RouteTable,
+    kernel: Option<Kernel>,
+    mend_at: Instant,
+    /// What was last told of the store and of the kernel, so that it is told once.
+    problems: [Option<String>; 2],
+}
+
+impl Follower<'_> {
+    async fn follow(mut self) -> Result<(), Failure> {
+        let mut watch: Option<Watch> =
+            self.command.after.map(|after| self.feed.watch(&SELECTION, Some(From::After(after))));
+        // After `--after`, the routes from before are known only to the reader.
+        let mut knows_all = false;
+        loop {
+            let is_all = watch.is_none();
+            let next = match &mut watch {
+                Some(watch) => {
+                    watch.next().await.map(|piece| (piece.revision.unwrap_or_default(), piece.leases))
+                }
+                None => self.all_leases().await,
+            };
+            match next {
+                Ok((revision, leases)) => {
+                    self.problem(0, None);
+                    knows_all |= is_all;
+                    self.take(revision, &leases, is_all, knows_all).await?;
+                    if self.command.once {
+                        return self.problems[1].take().map_or(Ok(()), |_| {
+                            Err(Failure::new(ExitKind::Other, "not all routes are in the kernel"))
+                        });
+                    }
+                    watch.get_or_insert_with(|| self.feed.watch(&SELECTION, Some(From::After(revision))));
+                }
+                Err(FeedError::TooOld) => watch = None,
+                Err(error) if self.command.once => return Err(Failure::new(ExitKind::Unreachable, error)),
+                Err(error) => {
+                    self.problem(0, Some(error.to_string()));
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+            }
+            if knows_all && self.mend_at <= Instant::now() {
+                self.mend().await;
+            }
+        }
+    }
+
+    async fn all_leases(&self) -> Result<(Revision, Vec<HeldLease>), FeedError> {
+        let (mut pieces, mut all) = (self.feed.query(&SELECTION).await?, (Revision::default(), Vec::new()));
+        while let Some(piece) = pieces.next().await? {
+            all.0 = piece.revision.unwrap_or_default();
+            all.1.extend(piece.leases);
+        }
+        Ok(all)
+    }
+
+    async fn take(
+        &mut self,
+        revision: Revision,
+        leases: &[HeldLease],
+        is_all: bool,
+        knows_all: bool,
+    ) -> Result<(), Failure> {
+        let mut changes = self.table.take(leases, is_all);
+        match self.kernel {
+            Some(_) if is_all => self.mend().await,
+            Some(kernel) if !changes.is_empty() => {
+                if kernel.change(&changes).await.is_err() {
+                    self.mend_at = self.mend_at.min(Instant::now() + RETRY_PAUSE);
+                }
+            }
+            Some(_) => {}
+            None => {
+                if is_all {
+                    changes = self
+                        .table
+                        .routes()
+                        .iter()
+                        .map(|(prefix, hop)| (*prefix, Some(hop.clone())))
+                        .collect();
+                } else if !knows_all {
+                    changes = self.table.as_they_are(leases);
+                }
+                if is_all || !changes.is_empty() {
+                    output::print(lines(self.command.output, revision, &changes, is_all))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn mend(&mut self) {
+        let Some(kernel) = self.kernel else { return };
+        let began = Instant::now();
+        let problem = kernel.mend(self.table.routes()).await.err();
+        // An interface may come up a moment after this command, when the router starts.
+        let pause = if problem.is_some() { RETRY_PAUSE } else { MEND_EACH };
+        self.mend_at = Instant::now() + pause.max(began.elapsed() * MEND_SHARE);
+        self.problem(1, problem.map(|why| format!("the kernel refuses a route: {why}")));
+    }
+
+    fn problem(&mut self, of: usize, problem: Option<String>) {
+        match (&self.problems[of], &problem) {
+            (None, Some(why)) => output::tell(output::harmless(&format!("warning: {why}"))),
+            (Some(_), None) => {
+                output::tell(["the store answers again", "the kernel has all routes again"][of])
+            }
+            _ => {}
+        }
+        self.problems[of] = problem;
+    }
+}
+
+/// The lines for the changes of one revision. With `is_all`, the reader is first told to drop the routes that it has.
+fn lines(output: Output, revision: Revision, changes: &[Change], is_all: bool) -> String {
+    let revision = format!("{}.{}", revision.incarnation, revision.index);
+    let line = |(prefix, hop): &Change| match (output, hop) {
+        (Output::Json, Some(Hop { via, interface })) => {
+            json!({ "event": "add", "prefix": prefix.to_string(), "via": via, "interface": interface })
+                .to_string()
+        }
+        (Output::Json, None) => json!({ "event": "remove", "prefix": prefix.to_string() }).to_string(),
+        (Output::Table, Some(Hop { via, interface: Some(name) })) => {
+            format!("add {prefix} via {via} dev {name}")
+        }
+        (Output::Table, Some(Hop { via, .. })) => format!("add {prefix} via {via}"),
+        (Output::Table, None) => format!("remove {prefix}"),
+    };
+    let (reset, end) = match output {
+        Output::Json => (
+            json!({ "event": "reset" }).to_string(),
+            json!({ "event": "revision", "revision": revision }).to_string(),
+        ),
+        Output::Table => ("reset".to_owned(), format!("revision {revision}")),
+    };
+    is_all
+        .then_some(reset)
+        .into_iter()
+        .chain(changes.iter().map(line))
+        .chain([end])
+        .collect::<Vec<_>>()
+        .join("\n")
+}

@@ -1,0 +1,174 @@
+//! Makes routes of delegated prefixes: the next hop of each, and aggregates. Pure.
+
+use std::collections::BTreeMap;
+use std::net::Ipv6Addr;
+
+use leasehold_proto::convert;
+use leasehold_proto::v1::HeldLease;
+use leasehold_proto::words::Prefix;
+use serde::Serialize;
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub(super) struct Hop {
+    pub(super) via: Ipv6Addr,
+    /// Set if the hop is the client itself, on a link of this router.
+    pub(super) interface: Option<String>,
+}
+
+/// A route that is new or has changed, or with `None` one that is gone.
+pub(super) type Change = (Prefix, Option<Hop>);
+
+/// Where the router stands.
+#[derive(Debug, Default)]
+pub(super) struct Router {
+    /// The interface of each link on which it is, by the link's name.
+    pub(super) interfaces: BTreeMap<String, String>,
+    /// If there are some: only clients of relays with these addresses count.
+    pub(super) relays: Vec<Prefix>,
+    /// Whether clients of other links are routed to their relays.
+    pub(super) is_upstream: bool,
+}
+
+fn address(octets: &[u8]) -> Option<Ipv6Addr> {
+    <[u8; 16]>::try_from(octets).ok().map(Ipv6Addr::from).filter(|address| !address.is_unspecified())
+}
+
+impl Router {
+    fn hop(&self, lease: &HeldLease) -> Option<Hop> {
+        let of_relay = lease
+            .path
+            .iter()
+            .flat_map(|path| [&path.relay, &path.link_address])
+            .filter_map(|octets| address(octets));
+        let is_listed = |relay: Ipv6Addr| {
+            self.relays.iter().any(|listed| listed.contains(Prefix::address(relay.to_bits())))
+        };
+        if !self.relays.is_empty() && !of_relay.clone().any(is_listed) {
+            return None;
+        }
+        match self.interfaces.get(&lease.link) {
+            Some(interface) => Some(Hop {
+                via: address(&lease.relay.as_ref()?.peer_address)?,
+                interface: Some(interface.clone()),
+            }),
+            None => {
+                let mut routable =
+                    of_relay.filter(|relay| self.is_upstream && !relay.is_unicast_link_local());
+                Some(Hop { via: routable.next()?, interface: None })
+            }
+        }
+    }
+}
+
+/// The prefixes of one block of a pool that lie behind relays.
+#[derive(Debug)]
+struct Aggregate {
+    /// The hop of its route. It stays for as long as a prefix has it.
+    hop: Hop,
+    counts: BTreeMap<Hop, usize>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct RouteTable {
+    router: Router,
+    /// The length of aggregates, unless their pool is longer. `None`: there are none.
+    aggregate_bits: Option<u8>,
+    /// The hop of each delegated prefix, and the aggregate in which it counts.
+    prefixes: BTreeMap<Prefix, (Hop, Option<Prefix>)>,
+    aggregates: BTreeMap<Prefix, Aggregate>,
+    routes: BTreeMap<Prefix, Hop>,
+}
+
+impl RouteTable {
+    pub(super) fn new(router: Router, aggregate_bits: Option<u8>) -> Self {
+        Self { router, aggregate_bits, ..Self::default() }
+    }
+
+    pub(super) fn routes(&self) -> &BTreeMap<Prefix, Hop> {
+        &self.routes
+    }
+
+    /// Takes changed leases. With `is_all`, these are all leases, and any other has ended. Returns how the routes
+    /// change, new ones first, so that no prefix is without a route in between.
+    pub(super) fn take(&mut self, leases: &[HeldLease], is_all: bool) -> Vec<Change> {
+        let mut touched = Vec::new();
+        if is_all {
+            touched.extend(self.routes.keys());
+            self.prefixes.clear();
+            self.aggregates.values_mut().for_each(|aggregate| aggregate.counts.clear());
+        }
+        let mut blocks: Vec<Prefix> = self.aggregates.keys().filter(|_| is_all).copied().collect();
+        for lease in leases {
+            let read = |prefix: &Option<_>| convert::prefix(prefix.as_ref()?).ok();
+            let Some(prefix) = read(&lease.prefix) else { continue };
+            touched.push(prefix);
+            if let Some((hop, Some(block))) = self.prefixes.remove(&prefix) {
+                self.aggregates
+                    .entry(block)
+                    .and_modify(|aggregate| *aggregate.counts.entry(hop).or_insert(1) -= 1);
+                blocks.push(block);
+            }
+            let Some(hop) = self.router.hop(lease).filter(|_| !lease.ended) else { continue };
+            let bits =
+                read(&lease.pool).zip(self.aggregate_bits).map(|(pool, bits)| bits.max(pool.len_bits()));
+            let bits = bits.filter(|bits| *bits < prefix.len_bits() && hop.interface.is_none());
+            let block = bits.and_then(|bits| Prefix::containing(prefix.bits(), bits.into()).ok());
+            if let Some(block) = block {
+                let aggregate = self
+                    .aggregates
+                    .entry(block)
+                    .or_insert_with(|| Aggregate { hop: hop.clone(), counts: BTreeMap::new() });
+                *aggregate.counts.entry(hop.clone()).or_default() += 1;
+                blocks.push(block);
+            }
+            self.prefixes.insert(prefix, (hop, block));
+        }
+        blocks.sort_unstable();
+        blocks.dedup();
+        for block in blocks {
+            touched.push(block);
+            if self.choose_hop(block) {
+                touched.extend(
+                    self.prefixes
+                        .range(block..=Prefix::address(block.last_bits()))
+                        .map(|(prefix, _)| *prefix),
+                );
+            }
+        }
+        let mut changes: Vec<Change> = touched.into_iter().filter_map(|prefix| self.settle(prefix)).collect();
+        changes.sort_by_key(|(_, hop)| hop.is_none());
+        changes
+    }
+
+    /// The routes of these leases, whether they have changed or not.
+    pub(super) fn as_they_are(&self, leases: &[HeldLease]) -> Vec<Change> {
+        let prefixes = leases.iter().filter_map(|lease| convert::prefix(lease.prefix.as_ref()?).ok());
+        prefixes.map(|prefix| (prefix, self.routes.get(&prefix).cloned())).collect()
+    }
+
+    /// Gives an aggregate the hop of most of its prefixes, if it has no route yet or none has its hop. Returns whether it did.
+    fn choose_hop(&mut self, block: Prefix) -> bool {
+        let Some(aggregate) = self.aggregates.get_mut(&block) else { return false };
+        aggregate.counts.retain(|_, count| *count > 0);
+        if self.routes.contains_key(&block) && aggregate.counts.contains_key(&aggregate.hop) {
+            return false;
+        }
+        match aggregate.counts.iter().max_by_key(|(_, count)| **count) {
+            Some((hop, _)) => aggregate.hop = hop.clone(),
+            None => drop(self.aggregates.remove(&block)),
+        }
+        true
+    }
+
+    fn settle(&mut self, prefix: Prefix) -> Option<Change> {
+        let hop_of = |block: &Prefix| self.aggregates.get(block).map(|aggregate| &aggregate.hop);
+        let own =
+            self.prefixes.get(&prefix).filter(|(hop, block)| block.as_ref().and_then(hop_of) != Some(hop));
+        let wanted = own.map(|(hop, _)| hop).or_else(|| hop_of(&prefix)).cloned();
+        let old = match &wanted {
+            Some(hop) => self.routes.insert(prefix, hop.clone()),
+            None => self.routes.remove(&prefix),
+        };
+        (old != wanted).then_some((prefix, wanted))
+    }
+}

@@ -1,0 +1,96 @@
+//! Next hops, and aggregates that leave no prefix without its own.
+
+use std::collections::BTreeMap;
+use std::net::Ipv6Addr;
+
+use leasehold_proto::v1::{HeldLease, RelayData, RelayPath};
+use leasehold_proto::words::Prefix;
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+
+use super::table::{RouteTable, Router};
+
+fn octets(address: &str) -> Vec<u8> {
+    address.parse::<Ipv6Addr>().unwrap().octets().into()
+}
+
+fn lease(number: u8, relay: &str) -> HeldLease {
+    let prefix = |text: &str| Some(text.parse::<Prefix>().unwrap().into());
+    HeldLease {
+        prefix: prefix(&format!("2001:db8:100:{number:x}00::/56")),
+        pool: prefix("2001:db8:100::/48"),
+        link: "far".into(),
+        relay: Some(RelayData { peer_address: octets("fe80::c"), ..Default::default() }),
+        path: (!relay.is_empty()).then(|| RelayPath {
+            relay: octets(relay),
+            link_address: octets("2001:db8:2::1"),
+            ..Default::default()
+        }),
+        ..Default::default()
+    }
+}
+
+#[test]
+fn the_next_hop_is_the_client_on_an_own_link_and_else_its_relay() {
+    let upstream = |relays: &[&str]| Router {
+        is_upstream: true,
+        relays: relays.iter().map(|r| r.parse().unwrap()).collect(),
+        ..Router::default()
+    };
+    let on = |link: &str| Router { interfaces: [(link.into(), "eth1".into())].into(), ..Router::default() };
+    for (router, relay, expected) in [
+        (upstream(&[]), "2001:db8::9", Some("2001:db8::9")),
+        (upstream(&[]), "fe80::9", Some("2001:db8:2::1")),
+        (upstream(&[]), "", None),
+        (upstream(&["2001:db8:2::/64"]), "2001:db8::9", Some("2001:db8::9")),
+        (upstream(&["2001:db8:3::/64"]), "2001:db8::9", None),
+        (on("far"), "", Some("fe80::c")),
+        (on("far"), "2001:db8::9", Some("fe80::c")),
+        (on("near"), "2001:db8::9", None),
+    ] {
+        let changes = RouteTable::new(router, None).take(&[lease(1, relay)], true);
+        assert_eq!(
+            changes.first().and_then(|(_, hop)| Some(hop.as_ref()?.via.to_string())).as_deref(),
+            expected,
+            "{relay}"
+        );
+    }
+}
+
+#[test]
+fn the_longest_route_of_every_prefix_leads_to_its_relay_whatever_changes() {
+    for (seed, aggregate) in (0..60).zip([None, Some(0), Some(54)].into_iter().cycle()) {
+        let mut rng = SmallRng::seed_from_u64(seed);
+        let mut table = RouteTable::new(Router { is_upstream: true, ..Router::default() }, aggregate);
+        let (mut held, mut routes) = (BTreeMap::new(), BTreeMap::new());
+        for _ in 0..100 {
+            let (number, relay) = (rng.random_range(0..8), format!("2001:db8::{}", rng.random_range(1..4)));
+            let changed = HeldLease { ended: rng.random_bool(0.5), ..lease(number, &relay) };
+            drop(if changed.ended { held.remove(&number) } else { held.insert(number, relay) });
+            let all: Vec<_> = held.iter().map(|(number, relay)| lease(*number, relay)).collect();
+            for (prefix, hop) in
+                if rng.random_bool(0.1) { table.take(&all, true) } else { table.take(&[changed], false) }
+            {
+                let old = hop.clone().and_then(|hop| routes.insert(prefix, hop));
+                assert!(if hop.is_some() { old != hop } else { routes.remove(&prefix).is_some() });
+            }
+            for (number, relay) in &held {
+                let prefix: Prefix = format!("2001:db8:100:{number:x}00::/56").parse().unwrap();
+                let (_, hop) = routes.iter().rfind(|(route, _)| route.contains(prefix)).unwrap();
+                assert_eq!(hop.via.to_string(), *relay, "seed {seed}");
+            }
+            assert!(routes.len() <= held.len() && &routes == table.routes(), "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn the_prefixes_of_one_relay_have_one_route() {
+    let leases: Vec<_> = (0..200).map(|number| lease(number, "2001:db8::9")).collect();
+    let changes =
+        RouteTable::new(Router { is_upstream: true, ..Router::default() }, Some(0)).take(&leases, true);
+    assert_eq!(
+        changes.iter().map(|(prefix, _)| prefix.to_string()).collect::<Vec<_>>(),
+        ["2001:db8:100::/48"]
+    );
+}

@@ -1,0 +1,149 @@
+//! Writes the answers to a leasequery (LQ-04, LQ-05, LQ-07). Source: RFC 5007 §4.4, RFC 5460 §5.2.
+
+use leasehold_proto::convert;
+use leasehold_proto::options::encode_name;
+use leasehold_proto::v1::{self, HeldLease};
+use leasehold_proto::words::{Duid, Prefix};
+
+use super::query::{Query, Status};
+use crate::codec::wire::{msg, opt};
+use crate::codec::{EncodeError, LeaseTimes, RelayChain, Writer};
+
+/// From 1970 to 2000, in seconds.
+pub(super) const EPOCH_SECS: u64 = 946_684_800;
+/// The most leases in one Client Data option. With relay data and a name it then fits into any message.
+pub(super) const LEASES_MAX: usize = 1024;
+/// Options of relays that a requestor can ask for. The relay nearest to the client counts.
+const OF_RELAYS: [u16; 5] =
+    [opt::INTERFACE_ID, opt::REMOTE_ID, opt::SUBSCRIBER_ID, opt::RELAY_ID, opt::CLIENT_LINKLAYER_ADDR];
+
+/// What a message has beside its header.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Content<'c> {
+    pub(super) status: Option<Status>,
+    /// The base time, in seconds since 1970.
+    pub(super) unix_secs: u64,
+    /// The leases of one client on one link.
+    pub(super) client: &'c [HeldLease],
+    /// The addresses of the links on which the client has leases.
+    pub(super) links: &'c [u8],
+}
+
+/// Writes the messages that answer one query.
+#[derive(Debug)]
+pub(super) struct Answers<'a> {
+    pub(super) query: &'a Query<'a>,
+    pub(super) server: Duid,
+    pub(super) withheld: &'a [u16],
+}
+
+/// The leases of each client on each link. Those that belong together are next to each other.
+pub(super) fn clients(leases: &[HeldLease]) -> impl Iterator<Item = &[HeldLease]> {
+    leases
+        .chunk_by(|one, other| (&one.link, &one.duid) == (&other.link, &other.duid))
+        .flat_map(|all| all.chunks(LEASES_MAX))
+}
+
+/// Drops the leases that have run out. If that of the address asked for has, nobody has that address.
+pub(super) fn keep_valid(leases: &mut Vec<HeldLease>, selection: &v1::LeaseSelection) {
+    leases.retain(|lease| lease.valid_left_secs > 0);
+    if let Some(v1::lease_selection::By::Address(octets)) = &selection.by {
+        let address = convert::address(octets, "address").map(Prefix::address);
+        let has_it = |lease: &HeldLease| {
+            prefix_of(lease)
+                .zip(address.as_ref().ok())
+                .is_some_and(|(prefix, address)| prefix.contains(*address))
+        };
+        if !leases.iter().any(has_it) {
+            leases.clear();
+        }
+    }
+}
+
+fn prefix_of(lease: &HeldLease) -> Option<Prefix> {
+    convert::prefix(lease.prefix.as_ref()?).ok()
+}
+
+impl Answers<'_> {
+    pub(super) fn write(
+        &self,
+        kind: u8,
+        content: Content<'_>,
+        out: &mut Writer<'_>,
+    ) -> Result<(), EncodeError> {
+        out.message(kind, self.query.transaction_id)?;
+        if kind == msg::LEASEQUERY_REPLY {
+            out.option(opt::SERVER_ID, self.server.as_bytes())?;
+            out.option(opt::CLIENT_ID, self.query.requestor)?;
+        }
+        if let Some((code, text)) = content.status {
+            out.status_code(code, text)?;
+        }
+        if self.query.asks_for(opt::LQ_BASE_TIME) {
+            let secs = u32::try_from(content.unix_secs.saturating_sub(EPOCH_SECS)).unwrap_or(u32::MAX);
+            out.option(opt::LQ_BASE_TIME, &secs.to_be_bytes())?;
+        }
+        if !content.links.is_empty() {
+            out.option(opt::LQ_CLIENT_LINK, content.links)?;
+        }
+        let Some(latest) = content.client.iter().min_by_key(|lease| lease.silent_secs) else { return Ok(()) };
+        out.begin_option(opt::CLIENT_DATA)?;
+        out.option(opt::CLIENT_ID, &latest.duid)?;
+        for lease in content.client {
+            let Some(prefix) = prefix_of(lease) else { continue };
+            let times =
+                LeaseTimes { preferred_secs: lease.preferred_left_secs, valid_secs: lease.valid_left_secs };
+            match lease.kind() {
+                v1::IaKind::Pd => out.ia_prefix(prefix.bits(), prefix.len_bits(), times)?,
+                _ => out.ia_address(prefix.bits(), times)?,
+            }
+        }
+        out.option(opt::CLT_TIME, &latest.silent_secs.to_be_bytes())?;
+        let name = content
+            .client
+            .iter()
+            .find_map(|lease| lease.name.as_ref())
+            .filter(|_| self.sends(opt::CLIENT_FQDN));
+        if let Some((name, encoded)) = name.and_then(|name| Some((name, encode_name(&name.fqdn).ok()?))) {
+            out.option(opt::CLIENT_FQDN, &[&name.flags.to_be_bytes()[3..], &encoded].concat())?;
+        }
+        latest.relay.iter().try_for_each(|relay| self.write_relays(relay, out))?;
+        out.end_option()
+    }
+
+    fn sends(&self, code: u16) -> bool {
+        self.query.asks_for(code) && !self.withheld.contains(&code)
+    }
+
+    fn write_relays(&self, relay: &v1::RelayData, out: &mut Writer<'_>) -> Result<(), EncodeError> {
+        let Ok(chain) = RelayChain::decode_stored(&relay.relay_chain) else { return Ok(()) };
+        let levels = chain.levels();
+        for code in OF_RELAYS.into_iter().filter(|code| self.sends(*code)) {
+            levels
+                .iter()
+                .rev()
+                .find_map(|level| level.options.first(code))
+                .iter()
+                .try_for_each(|data| out.option(code, data))?;
+        }
+        // Leases of the first release do not have the relay's address.
+        let source = <[u8; 16]>::try_from(&relay.source_address[..]).unwrap_or_default();
+        if !self.sends(opt::LQ_RELAY_DATA) {
+            return Ok(());
+        }
+        out.begin_option(opt::LQ_RELAY_DATA)?;
+        out.raw(&source)?;
+        for (depth, level) in levels.iter().enumerate() {
+            if depth > 0 {
+                out.begin_option(opt::RELAY_MESSAGE)?;
+            }
+            out.relay_header(msg::RELAY_FORWARD, &level.header)?;
+            let mut kept = level
+                .options
+                .iter()
+                .filter(|option| option.code != opt::RELAY_MESSAGE && !self.withheld.contains(&option.code));
+            kept.try_for_each(|option| out.option(option.code, option.data))?;
+        }
+        levels.iter().try_for_each(|_| out.end_option())
+    }
+}

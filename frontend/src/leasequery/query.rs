@@ -1,0 +1,111 @@
+//! Reads a Leasequery or an ActiveLeasequery (LQ-01, LQ-03). Source: RFC 5007 §4.1, §4.2.1; RFC 5460 §5.3; RFC 7653 §6.
+
+use leasehold_proto::v1::LeaseSelection;
+use leasehold_proto::v1::lease_selection::By;
+
+use crate::codec::options::OptionBudget;
+use crate::codec::wire::{DUID_LEN_MAX, DUID_LEN_MIN, msg, opt, status};
+use crate::codec::{Options, TransactionId};
+
+const BY_ADDRESS: u8 = 1;
+const BY_CLIENT_ID: u8 = 2;
+const BY_RELAY_ID: u8 = 3;
+const BY_LINK_ADDRESS: u8 = 4;
+const BY_REMOTE_ID: u8 = 5;
+
+/// A status code and its text.
+pub(super) type Status = (u16, &'static str);
+
+#[derive(Debug)]
+pub(super) struct Query<'m> {
+    pub(super) transaction_id: TransactionId,
+    pub(super) requestor: &'m [u8],
+    pub(super) server_id: Option<&'m [u8]>,
+    /// The leases that it asks for, or why it gets none.
+    pub(super) selection: Result<LeaseSelection, Status>,
+    /// Start time and end time, in seconds since 2000.
+    pub(super) times: [Option<u32>; 2],
+    /// The Option Requests of the message and of its query.
+    requests: [&'m [u8]; 2],
+}
+
+impl<'m> Query<'m> {
+    /// `None` for a message that is to be discarded.
+    pub(super) fn read(bytes: &'m [u8], is_on_tcp: bool) -> Option<Self> {
+        let (&[kind, ref id @ ..], rest) = bytes.split_first_chunk::<4>()?;
+        let mut budget = OptionBudget::new();
+        let options = Options::parse(rest, &mut budget).ok()?;
+        let requestor = options.first(opt::CLIENT_ID).filter(|duid| is_duid(duid))?;
+        let query = options.first(opt::LQ_QUERY);
+        let is_active = kind == msg::ACTIVE_LEASEQUERY && is_on_tcp;
+        if !is_active && (kind != msg::LEASEQUERY || query.is_none()) {
+            return None;
+        }
+        let parts = query.and_then(|query| {
+            let ([query_type, link @ ..], rest) = query.split_first_chunk::<17>()?;
+            Some((*query_type, link, Options::parse(rest, &mut budget).ok()?))
+        });
+        // RFC 7653 does not say in which of the two places the times and the Option Request stand.
+        let both = [options, parts.map(|(.., inside)| inside).unwrap_or_default()];
+        let times = [opt::LQ_START_TIME, opt::LQ_END_TIME]
+            .map(|code| both.iter().find_map(|options| options.first(code)));
+        let selection = match parts {
+            _ if times.iter().flatten().any(|time| time.len() != 4) => {
+                Err(malformed("a time has four octets"))
+            }
+            _ if is_active && times[1].is_some() => Err(malformed("an active leasequery has no end time")),
+            Some((query_type, link, inside)) => selection(query_type, link, inside, is_on_tcp),
+            None if query.is_some() => Err(malformed("the query option cannot be read")),
+            None => Ok(LeaseSelection::default()),
+        };
+        Some(Self {
+            transaction_id: TransactionId(*id),
+            requestor,
+            server_id: options.first(opt::SERVER_ID),
+            selection,
+            times: times.map(|time| Some(u32::from_be_bytes(time?.try_into().ok()?))),
+            requests: both.map(|options| options.first(opt::ORO).unwrap_or_default()),
+        })
+    }
+
+    pub(super) fn asks_for(&self, code: u16) -> bool {
+        self.requests.iter().any(|codes| codes.as_chunks::<2>().0.contains(&code.to_be_bytes()))
+    }
+}
+
+fn is_duid(octets: &[u8]) -> bool {
+    (DUID_LEN_MIN..=DUID_LEN_MAX).contains(&octets.len())
+}
+
+fn malformed(why: &'static str) -> Status {
+    (status::MALFORMED_QUERY, why)
+}
+
+fn selection(
+    query_type: u8,
+    link: &[u8; 16],
+    inside: Options<'_>,
+    is_on_tcp: bool,
+) -> Result<LeaseSelection, Status> {
+    let link_address = if *link == [0; 16] { Vec::new() } else { link.to_vec() };
+    let needed = |code, fits: fn(&[u8]) -> bool, why| {
+        inside.first(code).filter(|data| fits(data)).map(<[u8]>::to_vec).ok_or(malformed(why))
+    };
+    let by = match query_type {
+        BY_ADDRESS => Some(By::Address(
+            needed(opt::IA_ADDR, |data| data.len() >= 24, "it needs an IA Address")?[..16].to_vec(),
+        )),
+        BY_CLIENT_ID => Some(By::Duid(needed(opt::CLIENT_ID, is_duid, "it needs the client's Client ID")?)),
+        BY_RELAY_ID..=BY_REMOTE_ID if !is_on_tcp => return Err((status::NOT_ALLOWED, "ask this on TCP")),
+        BY_RELAY_ID => {
+            Some(By::RelayId(needed(opt::RELAY_ID, |data| !data.is_empty(), "it needs a Relay-Id")?))
+        }
+        BY_LINK_ADDRESS if link_address.is_empty() => return Err(malformed("it needs a link-address")),
+        BY_LINK_ADDRESS => None,
+        BY_REMOTE_ID => {
+            Some(By::RemoteId(needed(opt::REMOTE_ID, |data| data.len() >= 4, "it needs a Remote-Id")?))
+        }
+        _ => return Err((status::UNKNOWN_QUERY_TYPE, "the types 1 to 5 are known")),
+    };
+    Ok(LeaseSelection { by, link_address, only_prefixes: false })
+}

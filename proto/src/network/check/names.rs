@@ -1,0 +1,98 @@
+//! Rules for the names of clients, and for DNS zones.
+
+use super::{Checker, Item};
+use crate::expression::Formula;
+use crate::network::names::Names;
+use crate::options::encode_name;
+use crate::v1;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The longest prefix that leaves room in its label for a dash and any address.
+const PREFIX_LEN_MAX: usize = 63 - 1 - 39;
+/// The most parts of a rule. Each link may have one, and it is judged for every answer.
+const RULE_SIZE_MAX: usize = 200;
+/// Source: RFC 2181 §8.
+const TTL_SECS_MAX: u32 = i32::MAX.cast_unsigned();
+
+pub(super) fn check_names(
+    c: &mut Checker,
+    item: Item,
+    said: Option<&v1::Names>,
+    wire: &v1::Network,
+) -> Option<Arc<Names>> {
+    let said @ v1::Names { domain, prefix, .. } = said?;
+    for (field, text) in [("names.domain", domain), ("names.prefix", prefix)] {
+        if let Some(why) = encode_name(text).err().filter(|_| !text.is_empty()) {
+            c.fail(item, field, why);
+        }
+    }
+    if prefix.contains('.') || prefix.len() > PREFIX_LEN_MAX {
+        c.fail(item, "names.prefix", format!("has no dot, and at most {PREFIX_LEN_MAX} characters"));
+    }
+    if let Some(label) =
+        said.forbidden.iter().find(|label| label.contains('.') || encode_name(label).is_err())
+    {
+        c.fail(
+            item,
+            "names.forbidden",
+            format!("`{label}` is not the first label of a name: write it as \"www\""),
+        );
+    }
+    let names = Names { said: said.clone(), rule: rule(c, item, &said.rule, wire) };
+    let (min, max) = names.ttl_bounds_secs();
+    if min > max || max > TTL_SECS_MAX {
+        c.fail(item, "names.ttl_max", "must be at least `ttl_min`, and less than 68 years");
+    }
+    if names.updates() && wire.zones.is_empty() {
+        c.fail(item, "names.update", "needs a [[zone]] that says where updates go");
+    }
+    if said.unasked && !names.updates() {
+        c.fail(item, "names.unasked", "puts names into the DNS, and so needs `update`");
+    }
+    Some(Arc::new(names))
+}
+
+fn rule(c: &mut Checker, item: Item, text: &str, wire: &v1::Network) -> Option<Formula> {
+    if text.is_empty() {
+        return None;
+    }
+    let classes: Vec<&str> = wire.classes.iter().map(|class| class.name.as_str()).collect();
+    let why = match Formula::parse(text, &classes) {
+        Ok((_, uses)) if uses.size > RULE_SIZE_MAX => format!("has more than {RULE_SIZE_MAX} parts"),
+        Ok((_, uses)) if !uses.pools.is_empty() => {
+            "cannot ask for a pool: use member() of a class that does".to_owned()
+        }
+        Ok((rule, _)) => return Some(rule),
+        Err(error) => error.to_string(),
+    };
+    c.fail(item, "names.rule", why);
+    None
+}
+
+pub(super) fn check_zones(c: &mut Checker, zones: &[v1::Zone]) {
+    let mut names = BTreeSet::new();
+    for (i, v1::Zone { name, servers, key }) in zones.iter().enumerate() {
+        let item = Item::Zone(i);
+        if let Err(why) = encode_name(name) {
+            c.fail(item, "name", why);
+        } else if name.ends_with('.') || name.bytes().any(|octet| octet.is_ascii_uppercase()) {
+            c.fail(item, "name", "is written in small letters, without the last dot");
+        } else if !names.insert(name) {
+            c.fail(item, "name", format!("`{name}` is there twice: list all its servers in one zone"));
+        }
+        let has_port =
+            |server: &String| server.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+        if servers.is_empty() || !servers.iter().all(has_port) {
+            c.fail(item, "servers", "must list the servers that take updates, as [\"[2001:db8::53]:53\"]");
+        }
+        if !key.is_empty() && encode_name(key).is_err() {
+            // The text is not repeated, since it may be the secret.
+            c.fail(
+                item,
+                "key",
+                "is not the name of a key. Its secret belongs into the store nodes' `[dns] keys`",
+            );
+        }
+    }
+}

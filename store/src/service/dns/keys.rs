@@ -1,0 +1,122 @@
+//! Reads TSIG keys from a file as BIND's `tsig-keygen` writes it. Errors never repeat what the file has.
+
+use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
+use hickory_proto::rr::{Name, TSigner};
+use std::collections::BTreeMap;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+/// By how much the clocks of a store node and a DNS server may differ. Source: RFC 8945 §10.
+const FUDGE_SECS: u16 = 300;
+const FILE_LEN_MAX: u64 = 1 << 20;
+const FORM: &str =
+    "write keys as `tsig-keygen NAME` does: key \"NAME\" { algorithm hmac-sha256; secret \"BASE64\"; };";
+
+/// Why the keys cannot be read.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{}{}: {why}", file.display(), line.map(|line| format!(":{line}")).unwrap_or_default())]
+pub struct KeysError {
+    file: PathBuf,
+    line: Option<usize>,
+    why: String,
+}
+
+/// The keys, by their names in small letters and without the last dot.
+#[derive(Default)]
+pub(in crate::service) struct Keys(BTreeMap<String, TSigner>);
+
+fn plain(name: &str) -> String {
+    name.trim_end_matches('.').to_ascii_lowercase()
+}
+
+impl Keys {
+    pub(in crate::service) fn read(file: &Path) -> Result<Self, KeysError> {
+        let error = |line, why| KeysError { file: file.to_owned(), line, why };
+        let mut octets = Vec::new();
+        let read = std::fs::File::open(file)
+            .and_then(|opened| opened.take(FILE_LEN_MAX + 1).read_to_end(&mut octets));
+        match read {
+            Err(why) => return Err(error(None, format!("the keys for DNS updates cannot be read: {why}"))),
+            Ok(len) if len as u64 > FILE_LEN_MAX => {
+                return Err(error(None, format!("has more than 1 MiB: {FORM}")));
+            }
+            Ok(_) => {}
+        }
+        let text = String::from_utf8_lossy(&leasehold_proto::tls::pem_text(octets)).into_owned();
+        Self::parse(&text).map_err(|(line, why)| error(Some(line), why.to_owned()))
+    }
+
+    pub(super) fn parse(text: &str) -> Result<Self, (usize, &'static str)> {
+        let words = words(text);
+        let mut keys = Self::default();
+        for key in words.split_inclusive(|(_, word)| *word == "}") {
+            let line = key[0].0;
+            let (name, algorithm, secret) = match key.iter().map(|(_, word)| *word).collect::<Vec<_>>()[..] {
+                ["key", name, "{", "algorithm", algorithm, "secret", secret, "}"]
+                | ["key", name, "{", "secret", secret, "algorithm", algorithm, "}"] => {
+                    (plain(name), algorithm, secret)
+                }
+                _ => return Err((line, FORM)),
+            };
+            let algorithm = match plain(algorithm).as_str() {
+                "hmac-sha256" => TsigAlgorithm::HmacSha256,
+                "hmac-sha384" => TsigAlgorithm::HmacSha384,
+                "hmac-sha512" => TsigAlgorithm::HmacSha512,
+                _ => {
+                    return Err((
+                        line,
+                        "the algorithm must be hmac-sha256, hmac-sha384 or hmac-sha512: make a new key",
+                    ));
+                }
+            };
+            let secret = data_encoding::BASE64
+                .decode(secret.split_whitespace().collect::<String>().as_bytes())
+                .ok()
+                .filter(|secret| !secret.is_empty());
+            let secret = secret.ok_or((line, "the secret is not Base64"))?;
+            let signer = Name::from_ascii(format!("{name}."))
+                .ok()
+                .and_then(|name| TSigner::new(secret, algorithm, name, FUDGE_SECS).ok());
+            if keys
+                .0
+                .insert(
+                    name,
+                    signer.ok_or((
+                        line,
+                        "the key's name is no domain name, or its quotes are not plain ones",
+                    ))?,
+                )
+                .is_some()
+            {
+                return Err((line, "an earlier key has the same name"));
+            }
+        }
+        if keys.0.is_empty() { Err((1, FORM)) } else { Ok(keys) }
+    }
+
+    pub(super) fn named(&self, name: &str) -> Option<&TSigner> {
+        self.0.get(&plain(name))
+    }
+}
+
+/// The words, texts and braces, each with its line. Comments and semicolons are left out.
+fn words(text: &str) -> Vec<(usize, &str)> {
+    let (mut rest, mut line, mut words) = (text.trim_start_matches('\u{feff}'), 1, Vec::new());
+    while let Some(first) = rest.chars().next() {
+        let until =
+            |end: &str, from: usize| rest[from..].find(end).map_or(rest.len(), |at| from + at + end.len());
+        let (len, is_word) = match first {
+            '#' => (until("\n", 1), false),
+            '/' if rest.starts_with("//") => (until("\n", 2), false),
+            '/' if rest.starts_with("/*") => (until("*/", 2), false),
+            '"' => (until("\"", 1), true),
+            '{' | '}' => (1, true),
+            _ if first == ';' || first.is_whitespace() => (first.len_utf8(), false),
+            _ => (rest.find(|c: char| c.is_whitespace() || "{};\"".contains(c)).unwrap_or(rest.len()), true),
+        };
+        let (taken, after) = rest.split_at(len);
+        words.extend(is_word.then(|| (line, taken.trim_matches('"'))));
+        (rest, line) = (after, line + taken.matches('\n').count());
+    }
+    words
+}

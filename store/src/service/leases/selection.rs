@@ -1,0 +1,139 @@
+//! Which leases a query or a watch is about, and the form in which they are sent.
+
+use super::recent::Moment;
+use crate::history::relay_path::{self, RELAY_ID, REMOTE_ID};
+use crate::machine::Machine;
+use leasehold_proto::convert;
+use leasehold_proto::lease::Lease;
+use leasehold_proto::network::Network;
+use leasehold_proto::time::{ClusterTime, Lifetime};
+use leasehold_proto::v1::{self, lease_selection::By};
+use leasehold_proto::words::{BindingKey, IaKind, LinkId, Prefix};
+use tonic::Status;
+
+/// Something by which leases are found.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Key<'k> {
+    Link(LinkId),
+    Duid(&'k [u8]),
+    /// The code and the value of a relay's option.
+    OfRelay(u16, &'k [u8]),
+}
+
+pub(super) fn keys_of(lease: &Lease) -> impl Iterator<Item = Key<'_>> {
+    let relay = lease.extra.as_ref().and_then(|extra| extra.relay.as_ref());
+    let of_relays =
+        relay.into_iter().flat_map(relay_path::identifiers).map(|(code, value)| Key::OfRelay(code, value));
+    [Key::Link(lease.binding.link), Key::Duid(lease.binding.duid.as_bytes())].into_iter().chain(of_relays)
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Selection {
+    pub(super) address: Option<Prefix>,
+    by: Option<By>,
+    link: Option<LinkId>,
+    only_prefixes: bool,
+}
+
+impl Selection {
+    /// Errors: an address cannot be read, or the network has no link for it.
+    pub(super) fn read(wire: Option<v1::LeaseSelection>, machine: &Machine) -> Result<Self, Status> {
+        let v1::LeaseSelection { by, link_address, only_prefixes } = wire.unwrap_or_default();
+        let read = |octets: &[u8], field| {
+            convert::address(octets, field)
+                .map(Prefix::address)
+                .map_err(|error| Status::invalid_argument(error.to_string()))
+        };
+        let link_at = |address: Prefix| {
+            let network = machine.network();
+            let link = network.and_then(|network| network.link_at(address)).map(|link| link.id);
+            link.ok_or_else(|| Status::not_found(format!("{} lies on no link of the network", address.ip())))
+        };
+        let link =
+            (!link_address.is_empty()).then(|| link_at(read(&link_address, "link_address")?)).transpose()?;
+        let address = if let Some(By::Address(octets)) = &by { Some(read(octets, "address")?) } else { None };
+        let is_known = |address: &Prefix| {
+            machine.network().is_some_and(|network| network.pools_at(*address).next().is_some())
+                || machine.reservations_at(*address).next().is_some()
+                || machine.lease_covering(address.bits()).is_some()
+        };
+        if let Some(address) = address.filter(|address| link.is_none() && !is_known(address)) {
+            link_at(address)?;
+        }
+        Ok(Self { address, by, link, only_prefixes })
+    }
+
+    /// All leases of a client on its link.
+    pub(super) fn of_client(&self, binding: &BindingKey) -> Self {
+        Self {
+            address: None,
+            by: Some(By::Duid(binding.duid.as_bytes().to_vec())),
+            link: Some(binding.link),
+            ..*self
+        }
+    }
+
+    /// The narrowest key that all selected leases have.
+    pub(super) fn key(&self) -> Option<Key<'_>> {
+        match &self.by {
+            Some(By::Duid(duid)) => Some(Key::Duid(duid)),
+            Some(By::RelayId(id)) => Some(Key::OfRelay(RELAY_ID, id)),
+            Some(By::RemoteId(id)) => Some(Key::OfRelay(REMOTE_ID, id)),
+            Some(By::Address(_)) | None => self.link.map(Key::Link),
+        }
+    }
+
+    pub(super) fn has(&self, lease: &Lease) -> bool {
+        (!self.only_prefixes || lease.binding.kind == IaKind::Pd)
+            && self.link.is_none_or(|link| link == lease.binding.link)
+            && self.address.is_none_or(|address| lease.prefix.contains(address))
+            && self.key().is_none_or(|key| keys_of(lease).any(|other| other == key))
+    }
+}
+
+pub(super) fn piece(at: Moment, leases: Vec<v1::HeldLease>, is_latest: bool) -> v1::LeasePiece {
+    let revision = Some(v1::Revision { incarnation: at.incarnation, index: at.index });
+    v1::LeasePiece { revision, unix_ms: at.unix_ms, leases, is_latest }
+}
+
+/// A lease as it is at `now`, or as it was when it `ended`.
+pub(super) fn sent(lease: &Lease, ended: bool, network: Option<&Network>, now: ClusterTime) -> v1::HeldLease {
+    let valid = match lease.valid_until {
+        _ if ended => Lifetime::ZERO,
+        ClusterTime::NEVER => Lifetime::INFINITE,
+        until => Lifetime::from_span_floor(until.saturating_since(now)).min(lease.valid),
+    };
+    let silent_secs = Lifetime::from_span_floor(now.saturating_since(lease.client_last_contact)).to_wire();
+    let preferred_secs =
+        lease.preferred.finite_secs().map_or(u32::MAX, |secs| secs.saturating_sub(silent_secs));
+    let link = network.and_then(|network| network.link(lease.binding.link));
+    let path = lease.extra.as_ref().and_then(|extra| relay_path::of(extra.relay.as_ref()?));
+    let of_relay = path.as_ref().map(|path| path.link_address.clone()).filter(|address| !address.is_empty());
+    let of_link = link.and_then(|link| link.prefixes.first()).map(|prefix| prefix.ip().octets().to_vec());
+    let v1::Lease { relay, name, .. } = lease.into();
+    v1::HeldLease {
+        prefix: Some(lease.prefix.into()),
+        duid: lease.binding.duid.as_bytes().to_vec(),
+        kind: v1::IaKind::from(lease.binding.kind).into(),
+        iaid: lease.binding.iaid.0,
+        link: link.map(|link| link.name.clone()).unwrap_or_default(),
+        link_address: of_link.or(of_relay).unwrap_or_default(),
+        pool: network.and_then(|network| whole_pool(network, lease.prefix)).map(Into::into),
+        preferred_left_secs: preferred_secs.min(valid.to_wire()),
+        valid_left_secs: valid.to_wire(),
+        silent_secs,
+        relay,
+        path,
+        name: name.filter(|name| !name.fqdn.is_empty()),
+        ended,
+    }
+}
+
+/// The prefix that is all of the pool in which a lease lies.
+fn whole_pool(network: &Network, lease: Prefix) -> Option<Prefix> {
+    let geometry = &network.pools_at(lease).next()?.geometry;
+    let (first, last) = (geometry.first_bits(), geometry.last_bits());
+    Prefix::new(first, (first ^ last).leading_zeros())
+        .ok()
+        .filter(|whole| whole.last_bits() == last && whole.contains(lease))
+}
