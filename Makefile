@@ -29,7 +29,7 @@ WHOLE := nextest run --release --locked --workspace $(QUICKER) $(addprefix --tes
 # The rules can be switched off only in a build of its own, never in the program: tests/Cargo.toml says why. All members are
 # named, so that dependencies have the features that they have everywhere.
 SWITCHES := --locked --workspace --no-default-features --features leasehold-tests/sabotage --test sabotage
-BUILDING := build test unit whole manual alerts sabotage soak nemesis moving fuzz lint bench dist-program
+BUILDING := build test unit whole manual alerts sabotage soak nemesis moving neighbours fuzz lint bench dist-program
 
 .PHONY: help demo deb tarball package-test clean tools report $(BUILDING)
 help:
@@ -44,6 +44,7 @@ help:
 	@echo "make soak    the simulation for SOAK_SECS seconds (600) or SOAK_SEEDS seeds: seeds a second, coverage"
 	@echo "make nemesis  real processes under faults, for NEMESIS_SECS seconds (600) or NEMESIS_ROUNDS, from NEMESIS_SEED; needs root"
 	@echo "make moving  MOVED_LEASES (100000) from Kea with a file, PostgreSQL and MariaDB, and back; from dhcpd; the shadow; needs root"
+	@echo "make neighbours  names in BIND, Knot and PowerDNS, leasequeries, routes through BIRD and FRR, with figures; needs root"
 	@echo "make fuzz    codec, engine and configuration under libFuzzer, FUZZ_SECS seconds (3600) each"
 	@echo "make build   the leasehold command, in $(LEASEHOLD)"
 	@echo "make bench   packet path, state machine, a whole cluster under load, Replies with the store away"
@@ -150,6 +151,10 @@ moving: build
 	@scripts/setup.sh moving
 	LEASEHOLD_MOVED_LEASES=$(MOVED_LEASES) \
 		cargo test --release --locked --workspace --test moving --test moving_databases -- --nocapture --test-threads 1
+
+neighbours: build
+	@scripts/setup.sh test
+	cargo test --release --locked --workspace --test neighbours -- --include-ignored --nocapture --test-threads 1
 
 fuzz:
 	scripts/fuzz.sh $(FUZZ_SECS)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The requirements by id (FO-…, SV-…, PD-…, OP-…, SEC-…) and the tests that show them, found by the tests' names.
+# The requirements by id (FO-…, SV-…, PD-…, OP-…, SEC-…, DN-…, LQ-…) and the tests that show them, found by the tests' names.
 # Prints a table and its counts; `check`: only what is missing, and fails if anything is; `results`: with how each went in
 # the last `make test`, and fails unless all passed. After the mode, areas may be named:
 # `scripts/requirements.sh results SV PD`.
@@ -17,9 +17,9 @@ ids=$(awk -F ' *[|] *' '/^## Other ids/ { exit }
 mode=table
 case "${1:-}" in check | results) mode=$1 && shift ;; esac
 areas=("$@")
-[ ${#areas[@]} -gt 0 ] || areas=(FO SV PD OP SEC)
+[ ${#areas[@]} -gt 0 ] || areas=(FO SV PD OP SEC DN LQ)
 
-names=$(grep -rhoE --include='*.rs' 'fn [a-z0-9_]*(fo|sv|pd|op|sec)_[0-9]{2,3}[a-z0-9_]*' proto store frontend cluster tests | sed 's/^fn //' | sort -u)
+names=$(grep -rhoE --include='*.rs' 'fn [a-z0-9_]*(fo|sv|pd|op|sec|dn|lq)_[0-9]{2,3}[a-z0-9_]*' proto store frontend cluster tests | sed 's/^fn //' | sort -u)
 # What ran, and what failed.
 ran='' failed=''
 if [ "$mode" = results ]; then

@@ -32,6 +32,7 @@ if [ "${1:-}" = test ] || [ "${1:-}" = alerts ]; then
     need e2fsprogs "command -v mkfs.ext4 || test -x /sbin/mkfs.ext4"
     need iproute2 "command -v ip"
     need nftables "command -v nft || test -x /usr/sbin/nft"
+    need python3-scapy "/usr/bin/python3 -c 'import scapy'"
 fi
 if [ "${1:-}" = moving ]; then
     need iproute2 "command -v ip"

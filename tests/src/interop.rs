@@ -45,6 +45,19 @@ pub struct Setup {
     pub network: Option<String>,
     /// Words that are put before the program of some processes: wrappers that then become the program.
     pub wrapped: Vec<(Node, Vec<OsString>)>,
+    /// Further tables for the files.
+    pub added: Added,
+}
+
+/// Text that is put at the end of each kind of file.
+#[derive(Clone, Debug, Default)]
+pub struct Added {
+    /// For each store node.
+    pub store: String,
+    /// For each frontend.
+    pub frontend: String,
+    /// For the network.
+    pub network: String,
 }
 
 impl Default for Setup {
@@ -57,6 +70,7 @@ impl Default for Setup {
             reconfigure: false,
             network: None,
             wrapped: Vec::new(),
+            added: Added::default(),
         }
     }
 }

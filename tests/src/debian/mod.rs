@@ -29,13 +29,24 @@ pub const PACKAGES: &[(&str, &str)] = &[
     ("kea-dhcp6", "kea-dhcp6-server"),
     ("perfdhcp", "kea-admin"),
     ("dhcpd", "isc-dhcp-server"),
+    ("kea-dhcp4", "kea-dhcp4-server"),
+    ("kea-dhcp-ddns", "kea-dhcp-ddns-server"),
+    ("named", "bind9"),
+    ("dig", "bind9-dnsutils"),
+    ("knotd", "knot"),
+    ("pdns_server", "pdns-backend-sqlite3"),
+    ("pdnsutil", "pdns-server"),
+    ("bird", "bird2"),
+    ("zebra", "frr"),
+    ("bgpd", "frr"),
     ("libfaketimeMT.so.1", "libfaketime"),
     ("ip", "iproute2"),
     ("nft", "nftables"),
 ];
 
 /// Folders of a Debian system, relative to its root, that hold programs.
-const PROGRAM_FOLDERS: [&str; 6] = ["usr/sbin", "usr/bin", "sbin", "bin", "lib/systemd", "usr/lib/systemd"];
+const PROGRAM_FOLDERS: [&str; 7] =
+    ["usr/sbin", "usr/bin", "sbin", "bin", "lib/systemd", "usr/lib/systemd", "usr/lib/frr"];
 
 /// An executable and the private library folders that it needs beyond the system's.
 #[derive(Clone, Debug)]

@@ -89,7 +89,7 @@ impl<'a> Layout<'a> {
             let own = format!(
                 "name = \"{name}\"\ncluster = \"lab\"\ndata = \"{name}.data\"\nlisten = \"{address}\""
             );
-            self.file(name, &format!("[store]\n{own}\n{nodes}{tls}"))?;
+            self.file(name, &format!("[store]\n{own}\n{nodes}{tls}{}", self.setup.added.store))?;
         }
         let list: Vec<String> = self.stores.iter().map(|(_, address)| format!("\"{address}\"")).collect();
         let list = list.join(", ");
@@ -101,7 +101,10 @@ impl<'a> Layout<'a> {
                 "name = \"{name}\"\ncluster = \"lab\"\nstore = [{list}]\nlock_file = \"{name}.lock\""
             );
             let interface = "[[interface]]\nname = \"eth0\"\nlink = \"lan\"\nrelays = true";
-            self.file(&name, &format!("[frontend]\n{own}\n\n{interface}\n{tls}"))?;
+            self.file(
+                &name,
+                &format!("[frontend]\n{own}\n\n{interface}\n{tls}{}", self.setup.added.frontend),
+            )?;
         }
         let tls = certify(Role::Admin, "admin")?;
         self.file("admin", &format!("[admin]\nstore = [{list}]\n{tls}"))?;
@@ -129,7 +132,7 @@ impl<'a> Layout<'a> {
                 "\n[[pool]]\nname = \"{name}\"\nlink = \"{link}\"\n{what}\n{lifetimes}\n{autonomy}"
             );
         }
-        network
+        network + &self.setup.added.network
     }
 
     fn file(&self, name: &str, text: &str) -> Result<()> {
