@@ -304,3 +304,14 @@ fn relays_in_a_transit_subnet_choose_their_own_links() {
     let link_of = |last| network.link_at(format!("2001:db8:1::{last}/128").parse().unwrap()).unwrap().id.0;
     assert_eq!([1, 2, 3].map(link_of), [1, 2, 3]);
 }
+
+#[test]
+fn two_relays_of_one_guarded_subnet_join_it_and_a_pool_may_span_the_parts_around_a_relay() {
+    let link_count = |guard: &str| {
+        let file = r#"{ "Dhcp6": { "client-classes": [{ "name": "a", "test": "option[16].exists" }], "subnet6": [
+            { "subnet": "2001:db8:1::/64", "pools": [{ "pool": "2001:db8:1::100 - 2001:db8:1::2ff" }] },
+            { "subnet": "2001:db8:2::/64", GUARD "relay": { "ip-addresses": ["2001:db8:1::1", "2001:db8:1::2"] } }] } }"#;
+        network(&import(&file.replace("GUARD", guard))).links.len()
+    };
+    assert_eq!([r#""client-class": "a","#, ""].map(link_count), [1, 2]);
+}

@@ -83,7 +83,7 @@ impl<'k> Subnet<'k> {
         parts
             .into_iter()
             .flat_map(|part| values::without(part, relays_of_others))
-            .map(|part| part.to_string())
+            .map(|part| format!("{}/{}", part.ip(), part.len_bits()))
             .collect()
     }
 
@@ -126,19 +126,22 @@ pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
     links
 }
 
-/// Joins a link to the one in which the address of its `relay` lies, if Kea chooses between the two by class. Where several
-/// relays have addresses in one subnet, that is the way to them and no link of their clients.
+/// Joins a link to the one in which the address of its `relay` lies, if Kea chooses between the two by class. Where the
+/// relays of several links have addresses in one subnet, that is the way to them and no link of their clients.
 fn join_by_relays(links: &mut [Vec<Subnet<'_>>]) {
     let mut chosen = Chosen::of(links);
-    let mut addresses: BTreeMap<usize, BTreeSet<Prefix>> = BTreeMap::new();
-    for (relay, link) in chosen.foreign.iter().filter_map(|relay| Some((*relay, chosen.link_of(*relay)?))) {
-        addresses.entry(link).or_default().insert(relay);
+    let mut relayed: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
+    for (at, subnets) in links.iter().enumerate() {
+        let around = subnets.iter().flat_map(Subnet::relays).filter_map(|(relay, _)| chosen.link_of(relay));
+        for other in around.filter(|other| *other != at) {
+            relayed.entry(other).or_default().insert(at);
+        }
     }
     for at in 0..links.len() {
         let has_guard = |link: usize| links[link].iter().any(|subnet| is_guarded(subnet.own()));
         let is_one_link = |other: usize| {
             other != at
-                && addresses.get(&other).is_some_and(|all| all.len() == 1)
+                && relayed.get(&other).is_some_and(|all| all.len() == 1)
                 && (has_guard(at) || has_guard(other))
         };
         let mut others = links[at]

@@ -47,10 +47,18 @@ pub(super) fn outermost(prefixes: &[Prefix]) -> Vec<Prefix> {
     sorted
 }
 
-/// Whether a span lies in one of the prefixes that [`outermost`] gave.
+/// Whether a span lies in one of the prefixes that [`outermost`] gave, or in several that adjoin.
 pub(super) fn any_contains(outermost: &[Prefix], first: u128, last: u128) -> bool {
     let after = outermost.partition_point(|prefix| prefix.bits() <= first);
-    after.checked_sub(1).is_some_and(|at| last <= outermost[at].last_bits())
+    let Some(at) = after.checked_sub(1) else { return false };
+    let mut reached = outermost[at].last_bits();
+    for next in &outermost[after..] {
+        if last <= reached || next.bits() - 1 != reached {
+            break;
+        }
+        reached = next.last_bits();
+    }
+    last <= reached
 }
 
 /// A prefix is on one link only. No two pools share an address. Delegated prefixes lie outside every on-link prefix,
