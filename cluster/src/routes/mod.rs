@@ -3,31 +3,36 @@
 //! It asks the store and no frontend. While the store is out of reach, the routes stay as they are.
 
 mod kernel;
+mod lines;
 mod table;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use clap::Args;
 use leasehold_proto::feed::{Feed, FeedError, Watch};
 use leasehold_proto::v1::watch_leases_request::From;
-use leasehold_proto::v1::{HeldLease, LeaseSelection, Revision};
+use leasehold_proto::v1::{HeldLease, LeaseSelection, Revision, ShowNetworkRequest};
 use leasehold_proto::words::Prefix;
-use serde_json::json;
 
+use crate::admin::connect::StoreAccess;
 use crate::admin::{Output, StoreArguments};
 use crate::config::parse_prefix_or_address;
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 use kernel::Kernel;
-use table::{Change, Hop, RouteTable, Router};
+use lines::lines;
+use table::{RouteTable, Router};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// How often the kernel's routes are compared with the wanted ones, if that takes little time.
 const MEND_EACH: Duration = Duration::from_secs(2);
 /// Comparing takes at most this part of the time.
 const MEND_SHARE: u32 = 50;
+/// How long the routes may wait for the names of the links.
+const NETWORK_WITHIN: Duration = Duration::from_millis(500);
 const SELECTION: LeaseSelection = LeaseSelection { by: None, link_address: Vec::new(), only_prefixes: true };
 
 #[derive(Args, Debug)]
@@ -99,14 +104,23 @@ pub(crate) fn run(command: &RoutesCommand) -> Result<(), Failure> {
     crate::cli::runtime()?.block_on(async {
         let feed = access.feed().map_err(|error| Failure::new(ExitKind::Configuration, error))?;
         let table = RouteTable::new(router, command.aggregate);
-        Follower { command, feed, table, kernel, mend_at: Instant::now(), problems: [None, None] }
-            .follow()
-            .await
+        Follower {
+            command,
+            access: &access,
+            feed,
+            table,
+            kernel,
+            mend_at: Instant::now(),
+            problems: [None, None],
+        }
+        .follow()
+        .await
     })
 }
 
 struct Follower<'c> {
     command: &'c RoutesCommand,
+    access: &'c StoreAccess,
     feed: Feed,
     table: RouteTable,
     kernel: Option<Kernel>,
@@ -133,6 +147,9 @@ impl Follower<'_> {
                 Ok((revision, leases)) => {
                     self.problem(0, None);
                     knows_all |= is_all;
+                    if is_all {
+                        self.check_links(&leases).await?;
+                    }
                     self.take(revision, &leases, is_all, knows_all).await?;
                     if self.command.once {
                         return self.problems[1].take().map_or(Ok(()), |_| {
@@ -152,6 +169,34 @@ impl Follower<'_> {
                 self.mend().await;
             }
         }
+    }
+
+    /// A mistyped link would lose its routes. One link that is gone must not keep the others from theirs.
+    async fn check_links(&self, leases: &[HeldLease]) -> Result<(), Failure> {
+        let mut unknown: BTreeSet<&str> =
+            self.command.interface.iter().map(|(link, _)| link.as_str()).collect();
+        let count = unknown.len();
+        for lease in leases {
+            unknown.remove(lease.link.as_str());
+        }
+        if unknown.is_empty() {
+            return Ok(());
+        }
+        let request = ShowNetworkRequest { stale: true, ..Default::default() };
+        let asked = self.access.call(async |mut store| store.show_network(request).await);
+        let Ok(Ok(network)) = tokio::time::timeout(NETWORK_WITHIN, asked).await else { return Ok(()) };
+        for link in &network.links {
+            unknown.remove(link.name.as_str());
+        }
+        let Some(link) = unknown.first() else { return Ok(()) };
+        let why = output::harmless(&format!(
+            "--interface: the network has no link `{link}`: see `leasehold admin network show`"
+        ));
+        if unknown.len() == count {
+            return Err(Failure::new(ExitKind::Configuration, why));
+        }
+        output::tell(format!("warning: {why}"));
+        Ok(())
     }
 
     async fn all_leases(&self) -> Result<(Revision, Vec<HeldLease>), FeedError> {
@@ -218,35 +263,4 @@ impl Follower<'_> {
         }
         self.problems[of] = problem;
     }
-}
-
-/// The lines for the changes of one revision. With `is_all`, the reader is first told to drop the routes that it has.
-fn lines(output: Output, revision: Revision, changes: &[Change], is_all: bool) -> String {
-    let revision = format!("{}.{}", revision.incarnation, revision.index);
-    let line = |(prefix, hop): &Change| match (output, hop) {
-        (Output::Json, Some(Hop { via, interface })) => {
-            json!({ "event": "add", "prefix": prefix.to_string(), "via": via, "interface": interface })
-                .to_string()
-        }
-        (Output::Json, None) => json!({ "event": "remove", "prefix": prefix.to_string() }).to_string(),
-        (Output::Table, Some(Hop { via, interface: Some(name) })) => {
-            format!("add {prefix} via {via} dev {name}")
-        }
-        (Output::Table, Some(Hop { via, .. })) => format!("add {prefix} via {via}"),
-        (Output::Table, None) => format!("remove {prefix}"),
-    };
-    let (reset, end) = match output {
-        Output::Json => (
-            json!({ "event": "reset" }).to_string(),
-            json!({ "event": "revision", "revision": revision }).to_string(),
-        ),
-        Output::Table => ("reset".to_owned(), format!("revision {revision}")),
-    };
-    is_all
-        .then_some(reset)
-        .into_iter()
-        .chain(changes.iter().map(line))
-        .chain([end])
-        .collect::<Vec<_>>()
-        .join("\n")
 }

@@ -58,6 +58,33 @@ fn lq_12_lq_14_an_active_leasequery_needs_tls_and_a_certificate() -> Result<()> 
     })
 }
 
+#[test]
+fn lq_08_requestors_that_do_not_read_hold_up_no_other() -> Result<()> {
+    in_lab("bulk requestors that do not read", |lab| {
+        let (cluster, mut clients) = (cluster(lab, allowing(""))?, Clients::new(lab)?);
+        clients.come(0..3000)?;
+        wait_for_store(&cluster, 3000)?;
+        let query =
+            option(44, &[&[4][..], &lab.relay_link_address().octets(), &option(6, &[0, 47])].concat());
+        let message = option(0, &[vec![14, 0, 0, 1], option(1, b"\0\x03\0\x01asking"), query].concat());
+        let server = (lab.near_address(Side::A), 547);
+        let ask = |times| {
+            let mut stream = lab.inside(Node::Relay, || TcpStream::connect(server))??;
+            stream.set_read_timeout(Some(PATIENCE))?;
+            stream.write_all(&message[2..].repeat(times))?;
+            anyhow::Ok(stream)
+        };
+        let _stalled = (0..8).map(|_| ask(20)).collect::<Result<Vec<_>>>()?;
+        // Their buffers fill meanwhile.
+        std::thread::sleep(Duration::from_secs(5));
+        let (mut stream, mut requestor) = (ask(1)?, Requestor::default());
+        while requestor.told.len() < 6000 {
+            requestor.read(&mut stream)?;
+        }
+        Ok(())
+    })
+}
+
 fn options(mut rest: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     std::iter::from_fn(move || {
         let ([a, b, c, d], after) = rest.split_first_chunk()?;

@@ -17,7 +17,7 @@ use leasehold_tests::debian;
 use leasehold_tests::interop::{Added, Deployment, Setup};
 use leasehold_tests::netns::{Lab, Node};
 
-const PATIENCE: Duration = Duration::from_secs(45);
+const PATIENCE: Duration = Duration::from_secs(120);
 
 /// A cluster whose leases outlast a test.
 fn cluster(lab: &Lab, added: Added) -> Result<Deployment<'_>> {

@@ -130,3 +130,24 @@ fn bird_announces_the_delegated_prefixes_through_failures() -> Result<()> {
 fn frr_announces_the_delegated_prefixes_through_failures() -> Result<()> {
     in_lab("routes through FRR", |lab| routes_follow(lab, "FRR", |router| frr(lab, router)))
 }
+
+#[test]
+fn the_feed_tells_of_a_wrong_link_a_foreign_revision_and_a_leader_without_followers() -> Result<()> {
+    in_lab("the feed of routes", |lab| {
+        let mut cluster = cluster(lab, Added::default())?;
+        let leader = cluster.leader()?;
+        let Node::Store(number) = leader else { unreachable!() };
+        let routes = |arguments: &str| {
+            let arguments = format!("routes -c $LAB/leasehold/admin-store-{number}.toml {arguments}");
+            let words = arguments.split(' ').map(|word| in_folder(lab, word).into());
+            lab.spawn(Node::Core, &[binary().into_os_string()].into_iter().chain(words).collect::<Vec<_>>())
+        };
+        routes("--interface eth0=lann")?.wait_output("no link `lann`", PATIENCE)?;
+        let mut feed = routes("--after 1.999999")?;
+        feed.wait_output("reset", PATIENCE)?;
+        for follower in (1..=3).map(Node::Store).filter(|node| *node != leader) {
+            cluster.kill_node(follower)?;
+        }
+        feed.wait_output("it hears no leader", PATIENCE)
+    })
+}

@@ -167,6 +167,8 @@ pub(super) fn extend_held(
     // A Request may follow a Release that only the partner has heard. The store must learn of its answer (R2).
     let may_be_cached = cx.topology.has_caches
         && matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind)
+        // A client that rebinds may be back from another link, to which its name has gone.
+        && !(cx.message.kind == MessageKind::Rebind && super::names::is_updated(cx))
         && cx.message.ias.iter().flat_map(names).any(|named| named == prefix);
     let cached =
         may_be_cached.then(|| leases.cached(cx.now, ia, prefix, cx.lifetimes, extra.as_ref())).flatten();
