@@ -43,7 +43,7 @@ help:
 	@echo "make sabotage  each mechanism of the rules switched off: the simulation must find what goes wrong"
 	@echo "make soak    the simulation for SOAK_SECS seconds (600) or SOAK_SEEDS seeds: seeds a second, coverage"
 	@echo "make nemesis  real processes under faults, for NEMESIS_SECS seconds (600) or NEMESIS_ROUNDS, from NEMESIS_SEED; needs root"
-	@echo "make moving  MOVED_LEASES (100000) from Kea with a file, PostgreSQL and MariaDB, and back; from dhcpd; the shadow; needs root"
+	@echo "make moving  MOVED_LEASES (100000) from Kea with a file and PostgreSQL, fewer with MariaDB, and back; from dhcpd; the shadow; needs root"
 	@echo "make neighbours  names in BIND, Knot and PowerDNS, leasequeries, routes through BIRD and FRR, with figures; needs root"
 	@echo "make fuzz    codec, engine and configuration under libFuzzer, FUZZ_SECS seconds (3600) each"
 	@echo "make build   the leasehold command, in $(LEASEHOLD)"
@@ -150,7 +150,9 @@ nemesis: build
 moving: build
 	@scripts/setup.sh moving
 	LEASEHOLD_MOVED_LEASES=$(MOVED_LEASES) \
-		cargo test --release --locked --workspace --test moving --test moving_databases -- --nocapture --test-threads 1
+		cargo test --release --locked --workspace --test moving --test moving_databases -- --nocapture --test-threads 1 --skip mysql
+	@# Kea is too slow with MariaDB to give so many leases.
+	cargo test --release --locked --workspace --test moving_databases -- --nocapture mysql
 
 neighbours: build
 	@scripts/setup.sh test
