@@ -156,7 +156,7 @@ moving: build
 
 neighbours: build
 	@scripts/setup.sh test
-	cargo test --release --locked --workspace --test neighbours -- --include-ignored --nocapture --test-threads 1
+	cargo test --release --locked --workspace --test neighbours -- --nocapture --test-threads 1
 
 fuzz:
 	scripts/fuzz.sh $(FUZZ_SECS)

@@ -73,13 +73,11 @@ fn dn_08_dn_09_dn_10_dn_11_dn_13_dn_14_names_are_right_in_bind_after_crashes() -
 }
 
 #[test]
-#[ignore = "`make neighbours` runs it"]
 fn names_are_right_in_knot_after_crashes() -> Result<()> {
     in_lab("names in Knot", |lab| names_follow_a_thousand_clients(lab, "knotd"))
 }
 
 #[test]
-#[ignore = "`make neighbours` runs it"]
 fn names_are_right_in_power_dns_after_crashes() -> Result<()> {
     in_lab("names in PowerDNS", |lab| names_follow_a_thousand_clients(lab, "pdns_server"))
 }

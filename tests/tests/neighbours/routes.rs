@@ -126,7 +126,6 @@ fn bird_announces_the_delegated_prefixes_through_failures() -> Result<()> {
 }
 
 #[test]
-#[ignore = "`make neighbours` runs it"]
 fn frr_announces_the_delegated_prefixes_through_failures() -> Result<()> {
     in_lab("routes through FRR", |lab| routes_follow(lab, "FRR", |router| frr(lab, router)))
 }
