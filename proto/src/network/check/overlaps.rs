@@ -198,11 +198,12 @@ mod tests {
         }
 
         #[test]
-        fn an_address_pool_lies_in_any_prefix_of_its_link(
+        fn an_address_pool_lies_in_the_prefixes_of_its_link(
             prefixes in prop::collection::vec(prefix(), 1..6), first in 0u128..64, more in 0u128..4,
         ) {
+            let is_on_link = |at: u128| prefixes.iter().any(|prefix| prefix.contains(Prefix::address(BASE | at << 32)));
+            let inside = (first..=first + more).all(is_on_link);
             let (first, last) = (BASE | first << 32, BASE | (first + more) << 32);
-            let inside = prefixes.iter().any(|prefix| prefix.bits() <= first && last <= prefix.last_bits());
             let found = errors(network(vec![prefixes], vec![(v1::IaKind::Na, first, last, 128)]));
             prop_assert_eq!(found.is_empty(), inside);
         }
