@@ -113,6 +113,7 @@ fn commands_end_by_sigpipe_and_nodes_go_on() {
             "--duration",
             "100ms",
         ],
+        vec!["routes", "--once", "-c", &profile],
         vec!["demo"],
         vec!["bench", "--runs", "1", "--duration", "1s", "--renewing-clients", "1"],
     ];
@@ -120,6 +121,7 @@ fn commands_end_by_sigpipe_and_nodes_go_on() {
         &["status"][..],
         &["leases"],
         &["registrations"],
+        &["names"],
         &["ranges"],
         &["pools"],
         &["frontends"],
