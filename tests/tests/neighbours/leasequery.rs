@@ -166,7 +166,7 @@ fn lq_13_lq_14_an_active_leasequery_misses_and_repeats_nothing_through_ten_failo
             requestor.read(&mut stream)?;
         }
         for round in 1..=10 {
-            let [dying, other] = if round % 2 == 0 { [Side::A, Side::B] } else { [Side::B, Side::A] };
+            let [dying, other] = if round % 2 == 1 { [Side::A, Side::B] } else { [Side::B, Side::A] };
             change(&cluster, round * 100, Side::A)?;
             if round % 3 == 1 {
                 cluster.move_leader()?;
