@@ -120,11 +120,14 @@ fn open_once<R: Replicated>(
                 OpenLogError::Damage(damage) => damage.into(),
             }
         })?;
-    log_check::check_against_state(&db, (opened.purged, opened.last), &mark)?;
-    let loaded = snapshot::load::<R>(&state).map_err(|error| match error {
-        LoadError::Disk(error) => damage(error),
-        LoadError::Restore(error) => error.into(),
-    })?;
+    // The flusher's thread holds the database, and a damaged one must be closed before it is set aside.
+    log_check::check_against_state(&db, (opened.purged, opened.last), &mark)
+        .inspect_err(|_| opened.store.close())?;
+    let loaded =
+        snapshot::load::<R>(&state).inspect_err(|_| opened.store.close()).map_err(|error| match error {
+            LoadError::Disk(error) => damage(error),
+            LoadError::Restore(error) => error.into(),
+        })?;
     snapshot::put(holder, loaded);
     state.flush()?;
     flushed.raise(mark.applied.as_ref());
