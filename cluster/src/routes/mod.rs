@@ -129,7 +129,19 @@ struct Follower<'c> {
     problems: [Option<String>; 2],
 }
 
-impl Follower<'_> {
+impl<'c> Follower<'c> {
+    fn links(&self) -> BTreeSet<&'c str> {
+        self.command.interface.iter().map(|(link, _)| link.as_str()).collect()
+    }
+
+    fn links_without(&self, leases: &[HeldLease]) -> BTreeSet<&'c str> {
+        let mut links = self.links();
+        for lease in leases {
+            links.remove(lease.link.as_str());
+        }
+        links
+    }
+
     async fn follow(mut self) -> Result<(), Failure> {
         let mut watch: Option<Watch> =
             self.command.after.map(|after| self.feed.watch(&SELECTION, Some(From::After(after))));
@@ -147,10 +159,16 @@ impl Follower<'_> {
                 Ok((revision, leases)) => {
                     self.problem(0, None);
                     knows_all |= is_all;
-                    if is_all {
-                        self.check_links(&leases).await?;
+                    let unknown = if is_all { self.links_without(&leases) } else { BTreeSet::new() };
+                    // The question to the store delays the routes only if every link may be mistyped.
+                    let none_is_known = unknown.len() == self.links().len();
+                    if none_is_known {
+                        self.check_links(unknown.clone()).await?;
                     }
                     self.take(revision, &leases, is_all, knows_all).await?;
+                    if !none_is_known {
+                        self.check_links(unknown).await?;
+                    }
                     if self.command.once {
                         return self.problems[1].take().map_or(Ok(()), |_| {
                             Err(Failure::new(ExitKind::Other, "not all routes are in the kernel"))
@@ -172,13 +190,7 @@ impl Follower<'_> {
     }
 
     /// A mistyped link would lose its routes. One link that is gone must not keep the others from theirs.
-    async fn check_links(&self, leases: &[HeldLease]) -> Result<(), Failure> {
-        let mut unknown: BTreeSet<&str> =
-            self.command.interface.iter().map(|(link, _)| link.as_str()).collect();
-        let count = unknown.len();
-        for lease in leases {
-            unknown.remove(lease.link.as_str());
-        }
+    async fn check_links(&self, mut unknown: BTreeSet<&str>) -> Result<(), Failure> {
         if unknown.is_empty() {
             return Ok(());
         }
@@ -192,7 +204,7 @@ impl Follower<'_> {
         let why = output::harmless(&format!(
             "--interface: the network has no link `{link}`: see `leasehold admin network show`"
         ));
-        if unknown.len() == count {
+        if unknown.len() == self.links().len() {
             return Err(Failure::new(ExitKind::Configuration, why));
         }
         output::tell(format!("warning: {why}"));

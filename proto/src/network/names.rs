@@ -28,6 +28,14 @@ pub struct Names {
     pub rule: Option<Formula>,
 }
 
+impl v1::NameState {
+    /// Whether the client had a name and has none now.
+    #[must_use]
+    pub fn is_given_up(&self) -> bool {
+        self.fqdn.is_empty()
+    }
+}
+
 impl Names {
     /// Whether the server updates the DNS.
     #[must_use]

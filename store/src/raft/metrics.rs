@@ -103,6 +103,22 @@ impl NodeMetrics {
         self.members.iter().any(|member| member.raft_id == self.raft_id && member.voter)
     }
 
+    /// Only on the leader: how many voters answer, this node included, and how many voters there are. A new incarnation
+    /// that has not caught up yet does not count in place of the voter with its name.
+    #[must_use]
+    pub fn answering(&self) -> (usize, usize) {
+        let voters = self.members.iter().filter(|member| member.voter);
+        let heard = voters.clone().filter(|voter| voter.raft_id == self.raft_id || voter.is_heard());
+        (heard.count(), voters.count())
+    }
+
+    /// Raft lets a leader that is cut off lead on, while the others go on without it.
+    #[must_use]
+    pub fn hears_majority(&self) -> bool {
+        let (heard, voters) = self.answering();
+        heard * 2 > voters
+    }
+
     fn of(raft: &RaftMetrics<Types>) -> Self {
         let membership = raft.membership_config.membership();
         let voters: Vec<u64> = membership.voter_ids().collect();

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use super::channels::NodeChannels;
 use super::clock;
 use super::config::NodeAddress;
-use super::metrics::{MemberMetrics, NodeMetrics};
+use super::metrics::NodeMetrics;
 
 /// A node that has not answered for this long is away.
 const AWAY_AFTER: Duration = Duration::from_secs(2);
@@ -50,7 +50,7 @@ impl Reach {
         }
         let failures = channels.failures();
         let why = |node: &NodeAddress| failures.get(&node.name).map_or("no answer", String::as_str);
-        let (answering, all) = answering(now);
+        let (answering, all) = now.answering();
         let needed = all / 2 + 1;
         for (node, word) in words {
             let (name, address) = (&node.name, channels.place(&node).address);
@@ -118,17 +118,6 @@ impl Reach {
     }
 }
 
-/// How many voters answer, this node included, and how many voters there are. A new incarnation that has not caught up
-/// yet does not count in place of the voter with its name.
-fn answering(now: &NodeMetrics) -> (usize, usize) {
-    let away_after = clock::real(AWAY_AFTER);
-    let voters = now.members.iter().filter(|member| member.voter);
-    let answers = |member: &&MemberMetrics| {
-        member.raft_id == now.raft_id || member.heard_ago.is_some_and(|ago| ago <= away_after)
-    };
-    (voters.clone().filter(answers).count(), voters.count())
-}
-
 /// Whether a node that does not lead hears a leader.
 #[derive(Debug, Default)]
 pub(crate) struct Following {
@@ -180,6 +169,7 @@ impl Following {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::raft::MemberMetrics;
 
     fn metrics(b: Option<u64>) -> NodeMetrics {
         let member = |raft_id, name: &str, heard: Option<u64>| MemberMetrics {
@@ -242,7 +232,7 @@ mod tests {
         }
         let [(_, NodeNews::Went), (back, NodeNews::Back(_))] = &words[..] else { panic!("{words:?}") };
         assert_eq!(back.address, "elsewhere:7547");
-        assert_eq!(answering(&now), (2, 3), "it does not vote yet");
+        assert_eq!(now.answering(), (2, 3), "it does not vote yet");
     }
 
     #[test]

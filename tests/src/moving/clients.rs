@@ -59,7 +59,9 @@ fn duid(number: usize) -> Vec<u8> {
     (FIRST + number as u128).to_be_bytes()[2..].to_vec()
 }
 
-fn option(code: u16, data: &[u8]) -> Vec<u8> {
+/// One option in wire form.
+#[must_use]
+pub fn option(code: u16, data: &[u8]) -> Vec<u8> {
     [&code.to_be_bytes(), &u16::try_from(data.len()).unwrap_or(0).to_be_bytes(), data].concat()
 }
 

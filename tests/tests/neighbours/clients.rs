@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use leasehold_frontend::codec::reply::{ServerMessage, unwrap_relay_reply};
 use leasehold_frontend::codec::wire::msg;
+use leasehold_tests::moving::clients::option;
 use leasehold_tests::netns::{Lab, Node, Side};
 
 use crate::PATIENCE;
@@ -34,10 +35,6 @@ pub(crate) struct Clients<'lab> {
     pub(crate) sides: Vec<Side>,
     /// Is part of each transaction id, so that a late answer is not taken for another message's.
     round: u8,
-}
-
-pub(crate) fn option(code: u16, data: &[u8]) -> Vec<u8> {
-    [&code.to_be_bytes(), &u16::try_from(data.len()).unwrap().to_be_bytes(), data].concat()
 }
 
 fn duid(number: u16) -> Vec<u8> {

@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use leasehold_tests::interop::{Added, Deployment};
+use leasehold_tests::moving::clients::option;
 use leasehold_tests::netns::{Lab, Node, Side, in_lab, wait_until};
 
-use crate::clients::{Clients, option};
+use crate::clients::Clients;
 use crate::{PATIENCE, cluster, file, in_folder};
 
 fn allowing(more: &str) -> Added {
@@ -74,9 +75,17 @@ fn lq_08_requestors_that_do_not_read_hold_up_no_other() -> Result<()> {
             stream.write_all(&message[2..].repeat(times))?;
             anyhow::Ok(stream)
         };
-        let _stalled = (0..8).map(|_| ask(20)).collect::<Result<Vec<_>>>()?;
-        // Their buffers fill meanwhile.
-        std::thread::sleep(Duration::from_secs(5));
+        let stalled = (0..8).map(|_| ask(20)).collect::<Result<Vec<_>>>()?;
+        // Their buffers are full when each has got something, and none gets more for a second.
+        let (mut buffer, mut seen, mut since) = (vec![0; 1 << 24], Vec::new(), Instant::now());
+        wait_until("the buffers of the requestors to fill", PATIENCE, || {
+            let unread =
+                stalled.iter().map(|stream| stream.peek(&mut buffer)).collect::<Result<Vec<_>, _>>()?;
+            if unread != seen {
+                (seen, since) = (unread, Instant::now());
+            }
+            Ok((since.elapsed() > Duration::from_secs(1)).then_some(()))
+        })?;
         let (mut stream, mut requestor) = (ask(1)?, Requestor::default());
         while requestor.told.len() < 6000 {
             requestor.read(&mut stream)?;

@@ -14,6 +14,7 @@ use leasehold_proto::lease::Lease;
 use leasehold_proto::network::names::FLAG_S;
 use leasehold_proto::v1::{self, NameRow, UpdateState, ZoneUpdate};
 use leasehold_proto::words::Prefix;
+use std::cmp::Ordering;
 use std::ops::Bound;
 
 /// The most rows that one command or one piece of a list has.
@@ -76,7 +77,12 @@ fn successor(row: &NameRow, mut new: NameRow) -> Option<NameRow> {
 impl Machine {
     /// The row that a lease wants.
     fn name_of(&self, lease: &Lease) -> Option<NameRow> {
-        let name = lease.extra.as_ref()?.name.as_ref().filter(|name| !name.fqdn.is_empty())?;
+        self.name_and_left(lease).map(|(row, _)| row)
+    }
+
+    /// The row that a lease wants, and the addresses that its client has left for it.
+    fn name_and_left(&self, lease: &Lease) -> Option<(NameRow, Vec<u128>)> {
+        let name = lease.extra.as_ref()?.name.as_ref().filter(|name| !name.is_given_up())?;
         let network = self.network.as_ref()?;
         let names = network.link(lease.binding.link)?.names.as_ref().filter(|names| names.updates())?;
         let waiting = |zone: &v1::Zone| ZoneUpdate {
@@ -97,9 +103,15 @@ impl Machine {
             reverse,
             version: self.applied.0,
         })?;
-        let is_left =
-            self.of_same_ia(lease, &row).any(|other| other.client_last_contact > lease.client_last_contact);
-        (!is_left).then_some(row)
+        let mut left = Vec::new();
+        for other in self.of_same_ia(lease, &row) {
+            match other.client_last_contact.cmp(&lease.client_last_contact) {
+                Ordering::Greater => return None,
+                Ordering::Less => left.push(other.prefix.bits()),
+                Ordering::Equal => {}
+            }
+        }
+        Some((row, left))
     }
 
     /// The leases that have this name for the client's IA, on any link. The name is for those that were given or
@@ -116,14 +128,9 @@ impl Machine {
         else {
             return;
         };
-        let wanted = change.new.as_ref().and_then(|lease| self.name_of(lease));
-        let others = wanted.iter().flat_map(|row| self.of_same_ia(lease, row));
-        let left: Vec<_> = others
-            .filter(|other| other.client_last_contact < lease.client_last_contact)
-            .map(|other| other.prefix.bits())
-            .collect();
+        let (wanted, left) = change.new.as_ref().and_then(|lease| self.name_and_left(lease)).unzip();
         self.want_name(lease.prefix.bits(), wanted);
-        left.into_iter().for_each(|address| self.want_name(address, None));
+        left.into_iter().flatten().for_each(|address| self.want_name(address, None));
     }
 
     /// Brings the row of an address a step nearer to the wanted one. What has failed is tried again.

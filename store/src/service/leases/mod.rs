@@ -11,7 +11,7 @@ pub(super) use recent::{Moment, Recent};
 
 use super::replica::{Replica, lock};
 use crate::machine::HeldChange;
-use crate::raft::{NodeMetrics, NodeRole, RaftNode};
+use crate::raft::{NodeRole, RaftNode};
 use index::Index;
 use leasehold_proto::feed::PIECE_EACH;
 use leasehold_proto::identity::{Role, require_role};
@@ -60,13 +60,6 @@ async fn send(pieces: &Pieces, piece: Result<LeasePiece, Status>) -> bool {
     matches!(timeout(READ_TIMEOUT, pieces.send(piece)).await, Ok(Ok(())))
 }
 
-/// Raft lets a leader that is cut off lead on, while the others go on without it.
-fn hears_majority(raft: &NodeMetrics) -> bool {
-    let voters = raft.members.iter().filter(|member| member.voter);
-    let heard = voters.clone().filter(|voter| voter.raft_id == raft.raft_id || voter.is_heard());
-    heard.count() * 2 > voters.count()
-}
-
 impl LeasesService {
     pub(super) fn new(node: RaftNode<Replica>) -> Self {
         let [queries, watches] = [QUERIES_MAX, WATCHES_MAX].map(|places| Arc::new(Semaphore::new(places)));
@@ -99,7 +92,7 @@ impl LeasesService {
     fn need_news(&self, stale: bool) -> Result<(), Status> {
         let raft = self.node.metrics_now();
         let is_current = raft.leader.is_some()
-            && (raft.role != NodeRole::Leader || hears_majority(&raft))
+            && (raft.role != NodeRole::Leader || raft.hears_majority())
             && raft.applied.unwrap_or(0) + ENTRIES_AT_ONCE as u64 >= raft.last_log.unwrap_or(0);
         let is_founded = {
             // While a cluster is being restored, it has its network before its leases.

@@ -124,7 +124,7 @@ pub(super) fn sent(lease: &Lease, ended: bool, network: Option<&Network>, now: C
         silent_secs,
         relay,
         path,
-        name: name.filter(|name| !name.fqdn.is_empty()),
+        name: name.filter(|name| !name.is_given_up()),
         ended,
     }
 }
