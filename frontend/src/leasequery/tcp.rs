@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use leasehold_proto::feed::FeedError;
 use leasehold_proto::v1::LeaseSelection;
+use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Semaphore;
@@ -122,27 +123,41 @@ async fn talk(stream: TcpStream, from: Ipv6Addr, desk: &Desk) -> io::Result<()> 
     // A router that lost its power closes nothing, and must not keep its place.
     socket2::SockRef::from(&stream).set_tcp_user_timeout(Some(DATA_TIMEOUT))?;
     let mut connection = Connection { stream: Box::new(stream), from, unsent: Vec::new() };
-    let (mut message, mut is_secure) = (connection.read().await?, false);
+    let (mut message, mut chain) = (connection.read().await?, None);
     if let [msg::START_TLS, a, b, c, ..] = message[..] {
-        (connection, is_secure) = start_tls(connection, TransactionId([a, b, c]), desk).await?;
+        (connection, chain) = start_tls(connection, TransactionId([a, b, c]), desk).await?;
         message = connection.read().await?;
     }
-    if !is_secure && desk.config.tls.is_some() && !desk.config.insecure {
-        desk.count(Fate::NotAllowed, from, "it does not begin with StartTLS");
-        return Ok(());
+    match (&desk.config.tls, chain) {
+        (Some(files), Some(chain)) => tokio::select! {
+            biased;
+            error = tls::rejected(files, &chain) => {
+                tracing::warn!(event = "requestor_sent_away", "the connection of {from} is ended: {error}");
+                Ok(())
+            }
+            ended = answer_all(connection, message, desk) => ended,
+        },
+        (Some(_), None) if !desk.config.insecure => {
+            desk.count(Fate::NotAllowed, from, "it does not begin with StartTLS");
+            Ok(())
+        }
+        _ => answer_all(connection, message, desk).await,
     }
+}
+
+async fn answer_all(mut connection: Connection, mut message: Vec<u8>, desk: &Desk) -> io::Result<()> {
     while answer(&mut connection, &message, desk).await? {
         message = connection.read().await?;
     }
     timeout(HANDSHAKE_TIMEOUT, connection.stream.shutdown()).await?
 }
 
-/// Returns the connection, and whether it has TLS now.
+/// Returns the connection, and the requestor's certificates if it has TLS now.
 async fn start_tls(
     mut connection: Connection,
     id: TransactionId,
     desk: &Desk,
-) -> io::Result<(Connection, bool)> {
+) -> io::Result<(Connection, Option<Vec<CertificateDer<'static>>>)> {
     let acceptor = desk
         .config
         .tls
@@ -158,12 +173,13 @@ async fn start_tls(
         }
     })?;
     connection.flush(DATA_TIMEOUT).await?;
-    let Some(acceptor) = acceptor else { return Ok((connection, false)) };
+    let Some(acceptor) = acceptor else { return Ok((connection, None)) };
     let Connection { stream, from, unsent } = connection;
     let stream = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await?;
     let stream =
         stream.inspect_err(|error| desk.count(Fate::NotAllowed, from, format_args!("TLS: {error}")))?;
-    Ok((Connection { stream: Box::new(stream), from, unsent }, true))
+    let chain = stream.get_ref().1.peer_certificates().map(<[_]>::to_vec);
+    Ok((Connection { stream: Box::new(stream), from, unsent }, chain))
 }
 
 /// Answers one message. Returns whether the connection stays open.

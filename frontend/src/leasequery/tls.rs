@@ -1,14 +1,22 @@
 //! Mutual TLS with requestors (LQ-12). Their certificates come from any authority, and need no role.
 
-use std::path::Path;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use leasehold_proto::tls::{TlsFiles, explain_pem, pem_text};
-use rustls::pki_types::PrivateKeyDer;
+use rustls::crypto::CryptoProvider;
+use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::{Error, PemObject};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
 use rustls::{RootCertStore, ServerConfig};
 use tokio_rustls::TlsAcceptor;
+
+/// How often an open connection looks whether the authority or its revocation list has changed.
+const JUDGE_EACH: Duration = Duration::from_secs(1);
 
 /// All items of one kind in a file, at least one.
 fn read<T: PemObject>(file: &Path, wanted: &str) -> Result<Vec<T>, String> {
@@ -19,17 +27,41 @@ fn read<T: PemObject>(file: &Path, wanted: &str) -> Result<Vec<T>, String> {
     items.map_err(|error| format!("{}: {}", file.display(), explain_pem(&error, &text, wanted)))
 }
 
-/// Reads the files. It is called for each connection, so they can change without a restart.
-pub(super) fn acceptor(files: &TlsFiles) -> Result<TlsAcceptor, String> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+fn verifier(files: &TlsFiles, provider: &Arc<CryptoProvider>) -> Result<Arc<dyn ClientCertVerifier>, String> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(read(&files.ca, "certificate")?);
     let revoked =
         files.crl.as_ref().map(|file| read(file, "revocation list")).transpose()?.unwrap_or_default();
-    let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), Arc::clone(&provider))
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), Arc::clone(provider))
         .with_crls(revoked)
         .only_check_end_entity_revocation();
-    let verifier = verifier.build().map_err(|error| format!("{}: {error}", files.ca.display()))?;
+    verifier.build().map_err(|error| format!("{}: {error}", files.ca.display()))
+}
+
+/// Returns when the files no longer accept a requestor that they accepted just now. Expiry ends no connection, and
+/// neither do files that cannot be read.
+pub(super) async fn rejected(files: &TlsFiles, chain: &[CertificateDer<'_>]) -> rustls::Error {
+    let (provider, accepted_at) = (Arc::new(default_provider()), UnixTime::now());
+    let mut judged = None;
+    loop {
+        let changed = |file: &PathBuf| file.metadata().ok().map(|data| (data.ctime(), data.ctime_nsec()));
+        let stamps = Some((changed(&files.ca), files.crl.as_ref().map(changed)));
+        if stamps != judged
+            && let (Ok(verifier), Some((own, others))) = (verifier(files, &provider), chain.split_first())
+        {
+            if let Err(error) = verifier.verify_client_cert(own, others, accepted_at) {
+                return error;
+            }
+            judged = stamps;
+        }
+        tokio::time::sleep(JUDGE_EACH).await;
+    }
+}
+
+/// Reads the files. It is called for each connection, so they can change without a restart.
+pub(super) fn acceptor(files: &TlsFiles) -> Result<TlsAcceptor, String> {
+    let provider = Arc::new(default_provider());
+    let verifier = verifier(files, &provider)?;
     let (chain, key) = (
         read(&files.cert, "certificate")?,
         read::<PrivateKeyDer<'static>>(&files.key, "private key")?.remove(0),

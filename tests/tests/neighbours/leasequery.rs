@@ -38,9 +38,13 @@ fn ask_the_survivor(lab: &Lab, config: &str, checks: &str) -> Result<()> {
     let [address, prefix] = [client.address, client.prefix].map(|lease| lease.unwrap().to_string());
     let (script, certificates) =
         (file(lab, "requestor.py", include_str!("requestor.py"))?, in_folder(lab, "$LAB/leasehold/certs"));
+    let program = leasehold_tests::cluster::binary().display().to_string();
     print!(
         "{}",
-        lab.run(Node::Relay, &["/usr/bin/python3", &script, checks, &address, &prefix, &certificates])?
+        lab.run(
+            Node::Relay,
+            &["/usr/bin/python3", &script, checks, &address, &prefix, &certificates, &program]
+        )?
     );
     wait_for_store(&cluster, 31)
 }
@@ -53,7 +57,8 @@ fn lq_02_lq_04_lq_05_lq_06_lq_07_lq_08_lq_09_lq_10_lq_11_lq_15_lq_16_scapy_asks_
 
 #[test]
 fn lq_12_lq_14_an_active_leasequery_needs_tls_and_a_certificate() -> Result<()> {
-    let tls = "ca = \"certs/ca.pem\"\ncert = \"certs/frontend-fe-b.pem\"\nkey = \"certs/frontend-fe-b.key\"";
+    let tls = "ca = \"certs/ca.pem\"\ncert = \"certs/frontend-fe-b.pem\"\nkey = \"certs/frontend-fe-b.key\"\n\
+               crl = \"certs/crl.pem\"";
     in_lab("leasequeries in TLS", |lab| {
         ask_the_survivor(lab, &format!("active = true\n[leasequery.tls]\n{tls}"), "tls")
     })

@@ -1,12 +1,12 @@
 """Leasequeries that scapy builds, and answers that it reads.
 
 Client 7 has ADDRESS and PREFIX; there are 30, and 8 is on two links."""
-import ipaddress, socket, ssl, struct, sys, time
+import ipaddress, socket, ssl, struct, subprocess, sys, time
 
 from scapy.layers.dhcp6 import (DHCP6, DUID_LL, DHCP6OptClientId, DHCP6OptIAAddress, DHCP6OptOptReq, DHCP6OptRemoteID,
                                 DHCP6OptUnknown, DHCP6_Reply, DHCP6_RelayForward, DHCP6OptRelayMsg)
 
-CHECKS, ADDRESS, PREFIX, CERTIFICATES = sys.argv[1:]
+CHECKS, ADDRESS, PREFIX, CERTIFICATES, PROGRAM = sys.argv[1:]
 OWN, SERVER, LINK = "2001:db8:1::9", ("2001:db8:1::b", 547), "2001:db8:2::1"
 LEASEQUERY, REPLY, DONE, DATA, ACTIVE, START_TLS = 14, 15, 16, 17, 22, 23
 ME = DHCP6OptClientId(duid=DUID_LL(lladdr="02:00:00:00:ff:ff"))
@@ -139,11 +139,13 @@ def secured(with_certificate=True):
     context = ssl.create_default_context(cafile=f"{CERTIFICATES}/ca.pem")
     context.check_hostname = False
     if with_certificate:
-        context.load_cert_chain(f"{CERTIFICATES}/admin-admin.pem", f"{CERTIFICATES}/admin-admin.key")
+        context.load_cert_chain(f"{CERTIFICATES}/admin-requestor.pem", f"{CERTIFICATES}/admin-requestor.key")
     return context.wrap_socket(tcp)
 
 
 def tls():
+    subprocess.run([PROGRAM, "certs", "issue", "--dir", CERTIFICATES, "--role", "admin", "--name", "requestor"], check=True)
+
     def active(inside):
         return send(secured(), bytes(DHCP6(msgtype=ACTIVE) / ME) + bytes(inside))
     answer = read(send(connect(), query(4, link=LINK, msgtype=ACTIVE)))
@@ -157,6 +159,8 @@ def tls():
     first, second = read(tcp), read(tcp)
     check("LQ-14 the base time", abs(int.from_bytes(data(options(first[4:])[100]), "big") - now) < 60, True)
     check("LQ-14 catching up ends", (second[0], status(second)), (DATA, 13))
+    subprocess.run([PROGRAM, "certs", "revoke", "--dir", CERTIFICATES, f"{CERTIFICATES}/admin-requestor.pem"], check=True)
+    check("LQ-12 a revoked requestor's stream ends", read(tcp), None)
 
 
 {"plain": plain, "tls": tls}[CHECKS]()
