@@ -123,10 +123,10 @@ async fn talk(stream: TcpStream, from: Ipv6Addr, desk: &Desk) -> io::Result<()> 
     // A router that lost its power closes nothing, and must not keep its place.
     socket2::SockRef::from(&stream).set_tcp_user_timeout(Some(DATA_TIMEOUT))?;
     let mut connection = Connection { stream: Box::new(stream), from, unsent: Vec::new() };
-    let (mut message, mut chain) = (connection.read().await?, None);
-    if let [msg::START_TLS, a, b, c, ..] = message[..] {
+    let (mut first, mut chain) = (Some(connection.read().await?), None);
+    if let Some(&[msg::START_TLS, a, b, c, ..]) = first.as_deref() {
         (connection, chain) = start_tls(connection, TransactionId([a, b, c]), desk).await?;
-        message = connection.read().await?;
+        first = None;
     }
     match (&desk.config.tls, chain) {
         (Some(files), Some(chain)) => tokio::select! {
@@ -135,17 +135,22 @@ async fn talk(stream: TcpStream, from: Ipv6Addr, desk: &Desk) -> io::Result<()> 
                 tracing::warn!(event = "requestor_sent_away", "the connection of {from} is ended: {error}");
                 Ok(())
             }
-            ended = answer_all(connection, message, desk) => ended,
+            ended = answer_all(connection, first, desk) => ended,
         },
         (Some(_), None) if !desk.config.insecure => {
             desk.count(Fate::NotAllowed, from, "it does not begin with StartTLS");
             Ok(())
         }
-        _ => answer_all(connection, message, desk).await,
+        _ => answer_all(connection, first, desk).await,
     }
 }
 
-async fn answer_all(mut connection: Connection, mut message: Vec<u8>, desk: &Desk) -> io::Result<()> {
+/// `first`: the first query, if it was read already.
+async fn answer_all(mut connection: Connection, first: Option<Vec<u8>>, desk: &Desk) -> io::Result<()> {
+    let mut message = match first {
+        Some(message) => message,
+        None => connection.read().await?,
+    };
     while answer(&mut connection, &message, desk).await? {
         message = connection.read().await?;
     }

@@ -159,8 +159,10 @@ def tls():
     first, second = read(tcp), read(tcp)
     check("LQ-14 the base time", abs(int.from_bytes(data(options(first[4:])[100]), "big") - now) < 60, True)
     check("LQ-14 catching up ends", (second[0], status(second)), (DATA, 13))
+    silent = secured()
     subprocess.run([PROGRAM, "certs", "revoke", "--dir", CERTIFICATES, f"{CERTIFICATES}/admin-requestor.pem"], check=True)
     check("LQ-12 a revoked requestor's stream ends", read(tcp), None)
+    check("LQ-12 and its connection without a query", read(silent), None)
 
 
 {"plain": plain, "tls": tls}[CHECKS]()
