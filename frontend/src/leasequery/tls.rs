@@ -38,7 +38,7 @@ fn verifier(files: &TlsFiles, provider: &Arc<CryptoProvider>) -> Result<Arc<dyn 
     verifier.build().map_err(|error| format!("{}: {error}", files.ca.display()))
 }
 
-/// Returns when the files no longer accept a requestor that they accepted just now. Expiry ends no connection, and
+/// Waits until the files reject the certificates of an open connection, and returns why. Expiry ends no connection, and
 /// neither do files that cannot be read.
 pub(super) async fn rejected(files: &TlsFiles, chain: &[CertificateDer<'_>]) -> rustls::Error {
     let (provider, accepted_at) = (Arc::new(default_provider()), UnixTime::now());
