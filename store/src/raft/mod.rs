@@ -20,6 +20,7 @@ mod fetches;
 mod flusher;
 mod formation;
 mod join;
+mod late;
 mod log;
 mod log_check;
 mod metrics;

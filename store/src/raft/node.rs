@@ -209,6 +209,12 @@ impl<R: Replicated> RaftNode<R> {
         }
     }
 
+    /// Whether proposals should wait a moment, because Raft may refuse them until the majority answers again.
+    #[must_use]
+    pub fn majority_is_late(&self) -> bool {
+        super::late::is_late(&self.inner.raft, &self.inner.config.timing)
+    }
+
     /// Waits until this node, the leader, has applied everything that was committed before the call. (This is
     /// ReadIndex: the leader asks a quorum and trusts no clock.) What is read from [`Self::holder`] afterwards is
     /// current as of the call. Returns a log index that the state has reached.

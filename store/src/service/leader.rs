@@ -199,6 +199,9 @@ impl Leader {
             }
             replica.look_in_time();
         }
+        if self.node.majority_is_late() {
+            return TICK_PAUSE;
+        }
         while self.in_flight.len() < IN_FLIGHT
             && let Some((origins, batch)) = self.next_entry()
         {

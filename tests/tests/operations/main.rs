@@ -5,6 +5,7 @@
 mod backup;
 mod certificates;
 mod history;
+mod late_majority;
 mod logs;
 mod monitoring;
 mod site;
