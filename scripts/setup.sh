@@ -34,6 +34,17 @@ if [ "${1:-}" = test ] || [ "${1:-}" = alerts ]; then
     need nftables "command -v nft || test -x /usr/sbin/nft"
     need python3-scapy "/usr/bin/python3 -c 'import scapy'"
 fi
+if [ "${1:-}" = test ]; then
+    # For docs/examples.
+    need protobuf-compiler "test -x /usr/bin/protoc"
+    need protobuf-compiler-grpc "command -v grpc_python_plugin"
+    need python3-grpcio "/usr/bin/python3 -c 'import grpc'"
+    need python3-protobuf "/usr/bin/python3 -c 'import google.protobuf'"
+    need golang-go "command -v go"
+    need protoc-gen-go "command -v protoc-gen-go"
+    need protoc-gen-go-grpc "command -v protoc-gen-go-grpc"
+    need golang-google-grpc-dev "test -d /usr/share/gocode/src/google.golang.org/grpc"
+fi
 if [ "${1:-}" = moving ]; then
     need iproute2 "command -v ip"
     need postgresql "compgen -G '/usr/lib/postgresql/*/bin/postgres'"

@@ -127,6 +127,8 @@ fn commands_end_by_sigpipe_and_nodes_go_on() {
         &["frontends"],
         &["conflicts"],
         &["events"],
+        &["follow", "pools"],
+        &["audit"],
         &["nodes"],
         &["network", "show"],
         &["network", "history"],

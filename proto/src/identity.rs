@@ -18,6 +18,9 @@ use tonic::{Request, Status};
 /// Scheme and separator that every identity starts with.
 const SCHEME: &str = "leasehold://";
 
+/// The host name in every store node's certificate, for gRPC libraries that insist on checking one.
+pub const STORE_HOST_NAME: &str = "leasehold-store";
+
 /// Longest cluster or node name, in bytes.
 pub const MAX_NAME_LENGTH: usize = 63;
 
@@ -28,15 +31,21 @@ pub enum Role {
     Store,
     /// A DHCPv6 frontend.
     Frontend,
-    /// A person or program that may change things.
+    /// A person or program that may change everything.
     Admin,
+    /// A person or program that does the daily work, but changes neither the network nor the store, and overrides no rule.
+    Operator,
     /// A person or program that may only read.
     Viewer,
 }
 
 impl Role {
     /// All roles, in the order in which they are listed to people.
-    pub const ALL: [Self; 4] = [Self::Store, Self::Frontend, Self::Admin, Self::Viewer];
+    pub const ALL: [Self; 5] = [Self::Store, Self::Frontend, Self::Admin, Self::Operator, Self::Viewer];
+    /// The roles that may look.
+    pub const LOOKING: [Self; 3] = [Self::Admin, Self::Operator, Self::Viewer];
+    /// The roles that may do the daily work.
+    pub const OPERATING: [Self; 2] = [Self::Admin, Self::Operator];
 
     /// The role's word in an identity and on the command line.
     #[must_use]
@@ -45,6 +54,7 @@ impl Role {
             Self::Store => "store",
             Self::Frontend => "frontend",
             Self::Admin => "admin",
+            Self::Operator => "operator",
             Self::Viewer => "viewer",
         }
     }
@@ -76,8 +86,8 @@ pub enum IdentityError {
         /// The text as found.
         given: String,
     },
-    /// The role is none of the four.
-    #[error("`{given}` is not a role: use store, frontend, admin or viewer")]
+    /// The role is none of the five.
+    #[error("`{given}` is not a role: use store, frontend, admin, operator or viewer")]
     UnknownRole {
         /// The text as found.
         given: String,
@@ -257,6 +267,8 @@ pub struct PeerInfo {
     pub address: SocketAddr,
     /// The identity of the peer.
     pub caller: Caller,
+    /// The serial number of its certificate; `None` in plain text.
+    pub serial: Option<Arc<str>>,
 }
 
 /// The identity that the caller of a request has proved. `None` in plain text, and also if the request did not come
@@ -295,7 +307,7 @@ mod tests {
         let mut request = Request::new(());
         if let Some(caller) = caller {
             let address = "[::1]:9".parse().unwrap();
-            request.extensions_mut().insert(PeerInfo { address, caller });
+            request.extensions_mut().insert(PeerInfo { address, caller, serial: None });
         }
         request
     }

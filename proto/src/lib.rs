@@ -6,6 +6,8 @@
 //! both stand on this crate and never import each other.
 
 pub mod convert;
+#[cfg(test)]
+mod documented;
 pub mod expression;
 pub mod feed;
 pub mod histogram;

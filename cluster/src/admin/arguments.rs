@@ -85,6 +85,15 @@ pub(super) enum Action {
         #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
         after: u64,
     },
+    /// Print each change of events, leases or pools, until Ctrl-C. It goes on through a change of the leader.
+    #[command(subcommand)]
+    Follow(super::follow::Followed),
+    /// Who changed what, from where, and with which certificate.
+    Audit {
+        /// Only records of a higher number.
+        #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
+        after: u64,
+    },
     /// Has clients come: asks those that accepted Reconfigure and have a lease.
     Reconfigure(reconfigure::ReconfigureCommand),
     /// One client's messages, live: what came, what was decided, and why.
@@ -139,6 +148,8 @@ pub(super) enum StateFilter {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum LeaseAction {
+    #[command(flatten)]
+    Quarantine(super::quarantine::QuarantineAction),
     /// End a lease, also if a frontend that never comes back holds it for ever. If its client still uses the address,
     /// the address may get two owners.
     Free {

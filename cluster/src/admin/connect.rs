@@ -211,22 +211,6 @@ impl StoreAccess {
         }
         Err(if any_reached { AdminError::Unable { tried } } else { AdminError::Unreachable { tried } })
     }
-
-    /// Lists leases: the whole stream from one node.
-    ///
-    /// # Errors
-    /// As [`StoreAccess::call`]; a stream that breaks is begun anew at the next node.
-    pub async fn leases(&self, request: &v1::ListLeasesRequest) -> Result<Vec<v1::LeaseInfo>, AdminError> {
-        self.call(async |mut store| {
-            let mut stream = store.list_leases(request.clone()).await?.into_inner();
-            let mut leases = Vec::new();
-            while let Some(lease) = stream.message().await? {
-                leases.push(lease);
-            }
-            Ok(Response::new(leases))
-        })
-        .await
-    }
 }
 
 /// Whether another node, or the same one a moment later, may succeed.

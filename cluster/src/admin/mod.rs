@@ -5,15 +5,20 @@
 //! hexadecimal digits or escaped. Reconfigure keys are never printed (SEC-07).
 
 mod arguments;
+mod audit;
 mod backup;
 mod check;
 mod client;
 pub mod connect;
+mod follow;
+pub mod following;
 mod history;
 mod hosts;
 mod names;
 mod network;
 mod overrides;
+pub mod pages;
+mod quarantine;
 mod reconfigure;
 mod registrations;
 mod store_arguments;
@@ -99,6 +104,11 @@ async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Fai
             let answer = access.call(async |mut store| store.free_lease(request.clone()).await).await?;
             print(command, &view::LeaseView::of(&answer), table::lease)
         }
+        Action::Lease { action: Some(LeaseAction::Quarantine(action)), .. } => {
+            quarantine::act(command, access, action).await
+        }
+        Action::Follow(what) => follow::run(command, access, what).await,
+        Action::Audit { after } => audit::act(command, &access.staying(), *after).await,
         Action::Lease { address, .. } => {
             let address = address.unwrap_or(Ipv6Addr::UNSPECIFIED);
             let request = v1::FindLeaseRequest { stale, address: address.octets().to_vec() };

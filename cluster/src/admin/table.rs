@@ -181,6 +181,9 @@ pub(super) fn lease(view: &LeaseView) -> String {
         ("changed by", format!("{}, epoch {}", or_dash(view.frontend.as_ref()), view.epoch)),
         ("version", view.version.to_string()),
     ];
+    if view.in_quarantine {
+        rows.insert(2, ("quarantine", remaining(view.quarantine_for_ms)));
+    }
     if let Some(peer) = view.relay_peer_address {
         rows.push(("relayed from", peer.to_string()));
     }

@@ -123,6 +123,9 @@ pub(super) struct LeaseView {
     /// A fixed lease has no pool.
     pub(super) fixed: bool,
     pub(super) host: Option<String>,
+    /// Whether it is in quarantine, and for how long yet. `null` with `true`: until an operator ends it.
+    pub(super) in_quarantine: bool,
+    pub(super) quarantine_for_ms: Option<i64>,
 }
 
 impl LeaseView {
@@ -161,6 +164,10 @@ impl LeaseView {
             reconfigure: lease.reconfigure,
             fixed: info.fixed,
             host: some(&info.host),
+            in_quarantine: info.quarantine_until_ms > 0,
+            quarantine_for_ms: moment(info.quarantine_until_ms)
+                .filter(|at| *at > 0)
+                .map(|at| difference(at, now)),
             fqdn: lease.name.as_ref().map(|name| name.fqdn.escape_default().to_string()),
         }
     }

@@ -210,6 +210,11 @@ impl CertificateAuthority {
     ) -> Result<Certificate, CertsError> {
         let mut params = params(validity, &format!("{} {}", holder.role(), holder.name()), &self.cluster);
         params.subject_alt_names = vec![SanType::URI(holder.to_string().try_into()?)];
+        if holder.role() == Role::Store {
+            params
+                .subject_alt_names
+                .push(SanType::DnsName(leasehold_proto::identity::STORE_HOST_NAME.try_into()?));
+        }
         params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];

@@ -51,7 +51,7 @@ enum CertsAction {
         /// The authority's folder.
         #[arg(long)]
         dir: PathBuf,
-        /// What the holder may do: store, frontend, admin or viewer.
+        /// What the holder may do: store, frontend, admin, operator or viewer.
         #[arg(long)]
         role: Role,
         /// The holder's name: lowercase letters, digits, `-`, `.`.
@@ -117,7 +117,7 @@ pub fn run(command: CertsCommand) -> Result<(), Failure> {
   {}  (every node needs a copy: `ca` under [tls])
   {}  (every node needs a copy: `crl` under [tls]; grows by `leasehold certs revoke`)
   {}  (keep it secret, and keep a backup)
-Next, for each node and person: leasehold certs issue --dir {} --role store|frontend|admin|viewer --name NAME",
+Next, for each node and person: leasehold certs issue --dir {} --role store|frontend|admin|operator|viewer --name NAME",
                 authority.ca_file().display(),
                 authority.crl_file().display(),
                 authority.key_file().display(),

@@ -200,9 +200,9 @@ fn certificates(table: &Table<'_>, files: &TlsFiles, wanted: Option<(&str, Role,
         );
         table.warning(table.place("cert"), "cert", message);
     }
-    if wanted.is_none() && !matches!(found.role(), Role::Admin | Role::Viewer) {
+    if wanted.is_none() && !Role::LOOKING.contains(&found.role()) {
         let message = format!(
-            "is the certificate of {found}, and the store answers administrators and viewers alone: issue one with `--role admin` or `--role viewer`"
+            "is the certificate of {found}, and the store answers administrators, operators and viewers alone: issue one with `--role admin`, `operator` or `viewer`"
         );
         table.warning(table.place("cert"), "cert", message);
     }

@@ -246,9 +246,9 @@ impl Gate {
     async fn admit(&self, stream: TcpStream, peer: SocketAddr) {
         let admitted = async {
             stream.set_nodelay(true).map_err(|e| e.to_string())?;
-            let (wire, caller, proof) = match &self.security {
+            let (wire, info, proof) = match &self.security {
                 Security::Mutual(tls) => {
-                    tokio::time::timeout(self.limits.handshake_timeout, handshake(stream, tls))
+                    tokio::time::timeout(self.limits.handshake_timeout, handshake(stream, peer, tls))
                         .await
                         .map_err(|_| "no TLS handshake in time".to_owned())??
                 }
@@ -256,12 +256,15 @@ impl Gate {
                 Security::InsecureLoopback if !is_loopback(peer) => {
                     return Err("plain text from an address off this host".to_owned());
                 }
-                Security::InsecureLoopback => (PeerStream::plain(stream), Caller::InsecureLoopback, None),
+                Security::InsecureLoopback => {
+                    let info = PeerInfo { address: peer, caller: Caller::InsecureLoopback, serial: None };
+                    (PeerStream::plain(stream), info, None)
+                }
             };
             let newcomer =
-                Newcomer { peer, identity: caller.identity().cloned(), proof, handle: wire.handle() };
+                Newcomer { peer, identity: info.caller.identity().cloned(), proof, handle: wire.handle() };
             let place = self.live.admit(newcomer, &self.limits, Instant::now());
-            Ok(Connection { wire, peer: PeerInfo { address: peer, caller }, _place: place })
+            Ok(Connection { wire, peer: info, _place: place })
         };
         match admitted.await {
             Ok(connection) => {
@@ -277,8 +280,9 @@ impl Gate {
 
 async fn handshake(
     stream: TcpStream,
+    address: SocketAddr,
     tls: &MutualTls,
-) -> Result<(PeerStream, Caller, Option<Proof>), String> {
+) -> Result<(PeerStream, PeerInfo, Option<Proof>), String> {
     let judge = tls.current();
     let acceptor = TlsAcceptor::from(judge.server_config());
     let stream = acceptor.accept(stream).await.map_err(|error| explain_io(&error))?;
@@ -286,8 +290,10 @@ async fn handshake(
     // The verifier has already read the same certificate during the handshake.
     let chain = Chain::from(session.peer_certificates().unwrap_or_default());
     let end_entity = chain.first().ok_or_else(|| "the peer presented no certificate".to_owned())?;
-    let identity = certificate_facts(end_entity).map_err(|error| error.to_string())?.identity;
-    Ok((PeerStream::tls(stream), Caller::Authenticated(Arc::new(identity)), Some(Proof { chain, judge })))
+    let facts = certificate_facts(end_entity).map_err(|error| error.to_string())?;
+    let caller = Caller::Authenticated(Arc::new(facts.identity));
+    let info = PeerInfo { address, caller, serial: Some(facts.serial.into()) };
+    Ok((PeerStream::tls(stream), info, Some(Proof { chain, judge })))
 }
 
 /// One accepted connection. tonic puts its [`PeerInfo`] into the extensions of each request.

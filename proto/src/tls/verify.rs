@@ -63,6 +63,8 @@ impl ExpectedServer {
 pub struct CertificateFacts {
     /// Who the holder is.
     pub identity: Identity,
+    /// Its serial number, as hexadecimal octets with colons.
+    pub serial: String,
     /// First second of validity, Unix time.
     pub not_before_unix_secs: i64,
     /// Last second of validity, Unix time.
@@ -84,6 +86,7 @@ pub fn certificate_facts(der: &CertificateDer<'_>) -> Result<CertificateFacts, I
         });
     Ok(CertificateFacts {
         identity: identity_among(uris)?,
+        serial: certificate.raw_serial_as_string(),
         not_before_unix_secs: certificate.validity().not_before.timestamp(),
         not_after_unix_secs: certificate.validity().not_after.timestamp(),
     })

@@ -68,7 +68,9 @@ impl Machine {
             (None, _) => return,
             (Some(old), LeaseState::Released) => (ChangeKind::Released, old),
             (Some(old), LeaseState::Expired) => (ChangeKind::Expired, old),
-            (Some(old), LeaseState::Abandoned) => (ChangeKind::Declined, old),
+            (Some(old), LeaseState::Abandoned) if !self.quarantines.contains_key(&new.prefix) => {
+                (ChangeKind::Declined, old)
+            }
             (Some(old), _) => (ChangeKind::Ended, old),
         };
         let pool = self.pool(lease.pool).cloned();

@@ -1,5 +1,6 @@
 //! What a log entry asks the machine to do, and its Protobuf form.
 
+use super::QuarantineOrder;
 use leasehold_proto::convert::ConvertError;
 use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureSecret, ReconfigureWhom};
 use leasehold_proto::session::{HostProof, SessionBatch};
@@ -127,6 +128,8 @@ pub enum Command {
     },
     /// An operator ends a lease. It becomes free without waiting for sessions that are gone. This is an override, too.
     EndLease(Prefix),
+    /// An operator takes a lease from its client, or sets the end of its quarantine.
+    Quarantine(QuarantineOrder),
     /// An operator adds hosts to the store.
     PutHosts {
         /// Each is taken or refused by itself.
@@ -144,6 +147,8 @@ pub enum Command {
     RepeatNames(v1::RepeatNames),
     /// Adds events to the journal.
     NoteEvents(Vec<v1::EventRow>),
+    /// Adds calls to the audit, or their results.
+    NoteCalls(Vec<v1::AuditRecord>),
     /// Takes the next step of the `[auto]` relationships towards balance, if there is one.
     Respread,
     /// A new random secret, from which clients' reconfigure keys are derived. It is kept only if the cluster has none
@@ -306,6 +311,8 @@ impl Command {
             Body::NameResults(v1::NameResults { results }) => Self::NameResults(results),
             Body::RepeatNames(order) => Self::RepeatNames(order),
             Body::NoteEvents(v1::NoteEvents { events }) => Self::NoteEvents(events),
+            Body::NoteCalls(v1::NoteCalls { records }) => Self::NoteCalls(records),
+            Body::Quarantine(order) => Self::Quarantine(QuarantineOrder::from_wire(&order)?),
             Body::Respread(v1::Respread {}) => Self::Respread,
             Body::KeepSecret(secret) => Self::KeepSecret((&secret).try_into()?),
             Body::Reconfigure(r) => Self::Reconfigure {
@@ -371,6 +378,8 @@ impl Command {
             Self::NameResults(results) => Body::NameResults(v1::NameResults { results: results.clone() }),
             Self::RepeatNames(order) => Body::RepeatNames(order.clone()),
             Self::NoteEvents(events) => Body::NoteEvents(v1::NoteEvents { events: events.clone() }),
+            Self::NoteCalls(records) => Body::NoteCalls(v1::NoteCalls { records: records.clone() }),
+            Self::Quarantine(order) => Body::Quarantine(order.to_wire()),
             Self::Respread => Body::Respread(v1::Respread {}),
             Self::KeepSecret(secret) => Body::KeepSecret(secret.into()),
             Self::Reconfigure { whom, message } => Body::Reconfigure(v1::AskReconfigure {

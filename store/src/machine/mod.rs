@@ -10,6 +10,7 @@
 //! more.
 
 mod address_spans;
+mod audit;
 mod changes;
 mod command;
 mod due;
@@ -43,7 +44,7 @@ pub use command::{
 pub use held::HeldChange;
 pub use hosts::{HOSTS_AT_ONCE, HOSTS_MAX, Obstacle};
 pub use journal::EVENTS_MAX;
-pub use leases::{Conflict, ConflictKind, Promiser};
+pub use leases::{Conflict, ConflictKind, Promiser, QuarantineAct, QuarantineOrder};
 pub use names::{NAMES_AT_ONCE, NameCounts, NameJob};
 pub use outcome::{Applied, Audience, DeclareRefusal, Event, NetworkRefusal, Outcome};
 pub use pool_view::{ClosedUntil, PoolFill, PoolShare, PoolView};
@@ -105,6 +106,8 @@ impl Machine {
                 Command::NameResults(results) => self.take_name_results(results),
                 Command::RepeatNames(order) => self.repeat_names(order),
                 Command::NoteEvents(events) => self.note_events(events),
+                Command::NoteCalls(records) => self.note_calls(records),
+                Command::Quarantine(order) => self.quarantine(order, &mut out),
                 Command::Respread => self.respread(&mut out),
                 Command::Drain { frontend, on } => self.drain(frontend, *on, &mut out),
                 Command::KeepSecret(secret) => self.keep_secret(secret, &mut out),

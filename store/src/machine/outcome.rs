@@ -62,13 +62,15 @@ pub enum Outcome {
     DeclareRefused(DeclareRefusal),
     /// An operator's order has ended a lease. `false`: there was none.
     LeaseEnded(bool),
+    /// An order about a quarantine is carried out. `false`: the lease is not in a state for it, or is another client's.
+    Quarantined(bool),
     /// What became of each host of a command.
     Hosts(Vec<leasehold_proto::v1::HostResult>),
     /// What became of each lease of another server.
     Imported(Vec<leasehold_proto::v1::ImportResult>),
     /// So many rows of names have changed.
     Names(u32),
-    /// Events are in the journal.
+    /// Events are in the journal, or calls in the audit.
     Noted,
     /// A frontend is drained from now on, or serves again; it was so already with `changed: false`.
     Drained {

@@ -23,6 +23,8 @@ pub(super) enum RowKey {
     Handover,
     Event(u64),
     Name(u128),
+    Audit(u64),
+    Quarantine(Prefix),
 }
 
 impl RowKey {
@@ -48,8 +50,12 @@ impl RowKey {
                 key.extend(range.pool.0.to_be_bytes());
                 key.extend(range.slice.to_be_bytes());
             }
-            Self::Lease(prefix) | Self::Reservation(prefix) => {
-                key.push(if matches!(self, Self::Lease(_)) { 7 } else { 15 });
+            Self::Lease(prefix) | Self::Reservation(prefix) | Self::Quarantine(prefix) => {
+                key.push(match self {
+                    Self::Lease(_) => 7,
+                    Self::Reservation(_) => 15,
+                    _ => 20,
+                });
                 key.extend(prefix.bits().to_be_bytes());
                 key.push(prefix.len_bits());
             }
@@ -72,8 +78,8 @@ impl RowKey {
                 key.push(13);
                 key.extend(number.to_be_bytes());
             }
-            Self::Event(number) => {
-                key.push(17);
+            Self::Event(number) | Self::Audit(number) => {
+                key.push(if matches!(self, Self::Event(_)) { 17 } else { 19 });
                 key.extend(number.to_be_bytes());
             }
             Self::Host(number) => {
@@ -120,6 +126,8 @@ impl RowKey {
             16 => Self::Handover,
             17 => Self::Event(number(rest)?),
             18 => Self::Name(rest.try_into().map(u128::from_be_bytes).ok()?),
+            19 => Self::Audit(number(rest)?),
+            20 => Self::Quarantine(prefix(rest)?),
             _ => return None,
         })
     }

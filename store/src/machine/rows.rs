@@ -54,6 +54,8 @@ impl Machine {
         changed.extend(self.reservations.take_changed().into_iter().map(RowKey::Reservation));
         changed.extend(self.journal.take_changed().into_iter().map(RowKey::Event));
         changed.extend(self.dns.take_changed().into_iter().map(RowKey::Name));
+        changed.extend(self.audit.take_changed().into_iter().map(RowKey::Audit));
+        changed.extend(self.quarantines.take_changed().into_iter().map(RowKey::Quarantine));
         changed.sort();
         changed.dedup();
         let rows = changed.into_iter().map(|key| Row { key: key.encode(), value: self.row(key) });
@@ -79,7 +81,9 @@ impl Machine {
             .chain(self.reservations.keys().map(|k| RowKey::Reservation(*k)))
             .chain([RowKey::Handover])
             .chain(self.journal.keys().map(|k| RowKey::Event(*k)))
-            .chain(self.dns.keys().map(|k| RowKey::Name(*k)));
+            .chain(self.dns.keys().map(|k| RowKey::Name(*k)))
+            .chain(self.audit.keys().map(|k| RowKey::Audit(*k)))
+            .chain(self.quarantines.keys().map(|k| RowKey::Quarantine(*k)));
         keys.filter_map(|k| self.row(k).map(|value| (k.encode(), value)))
     }
 
@@ -115,6 +119,10 @@ impl Machine {
             RowKey::Version(number) => self.versions.get(&number)?.encode_to_vec(),
             RowKey::Name(address) => self.dns.get(&address)?.encode_to_vec(),
             RowKey::Event(number) => self.journal.get(&number)?.encode_to_vec(),
+            RowKey::Audit(number) => self.audit.get(&number)?.encode_to_vec(),
+            RowKey::Quarantine(prefix) => {
+                v1::QuarantineRow { until_ms: self.quarantines.get(&prefix)?.as_millis() }.encode_to_vec()
+            }
             RowKey::Host(number) => v1::Host::from(self.hosts.get(&number)?.as_ref()).encode_to_vec(),
             RowKey::Reservation(prefix) => self.reservations.get(&prefix)?.to_row().encode_to_vec(),
         })
@@ -220,6 +228,11 @@ impl Machine {
             RowKey::Version(number) => self.versions.read(number, decode(value)?),
             RowKey::Name(address) => self.dns.read(address, FromDisk(decode(value)?)),
             RowKey::Event(number) => self.journal.read(number, decode(value)?),
+            RowKey::Audit(number) => self.audit.read(number, decode(value)?),
+            RowKey::Quarantine(prefix) => {
+                let row: v1::QuarantineRow = decode(value)?;
+                self.quarantines.read(prefix, ClusterTime::from_millis(row.until_ms));
+            }
             RowKey::Host(number) => {
                 self.hosts.read(number, FromDisk((&decode::<v1::Host>(value)?).try_into().map_err(text)?))
             }

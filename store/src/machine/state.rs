@@ -19,7 +19,7 @@ use leasehold_proto::registration::Registration;
 use leasehold_proto::session::UpdateRefusal;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::v1;
-use leasehold_proto::words::{FrontendId, LogIndex, RelationshipId};
+use leasehold_proto::words::{FrontendId, LogIndex, Prefix, RelationshipId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -66,6 +66,10 @@ pub struct Machine {
     pub(super) conflicts: Records<u64, Conflict>,
     /// The latest events, by number.
     pub(super) journal: Records<u64, v1::EventRow>,
+    /// The latest calls of the audit, by number.
+    pub(super) audit: Records<u64, v1::AuditRecord>,
+    /// The ends of quarantines that operators have set.
+    pub(super) quarantines: Records<Prefix, ClusterTime>,
     /// Rows to write, besides those that tables note.
     pub(super) changed: BTreeSet<RowKey>,
 

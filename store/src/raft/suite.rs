@@ -158,7 +158,7 @@ async fn a_stream_of_appends_ends_when_nobody_waits_for_its_answers() {
     let connector = connector("berlin".into(), Security::InsecureLoopback);
     let node = RaftNode::start(config.clone(), connector.clone(), holder).await.unwrap();
     let service = InterceptedService::new(node.service(), move |mut request: Request<()>| {
-        request.extensions_mut().insert(PeerInfo { address, caller: Caller::InsecureLoopback });
+        request.extensions_mut().insert(PeerInfo { address, caller: Caller::InsecureLoopback, serial: None });
         Ok(request)
     });
     let server = tokio::spawn(Server::builder().add_service(service).serve(address));

@@ -47,15 +47,12 @@ impl Replica {
         let waiting = (self.machine.last_event() + 1..).zip(&self.unnoted);
         let waiting =
             waiting.filter(|(number, _)| self.machine.format() != FORMAT_VERSION && *number > after);
-        let events = self.machine.events_after(after).chain(waiting).map(|(number, event)| v1::EventInfo {
-            number,
-            at_ms: event.at_ms,
-            subject: event.subject.clone(),
-            what: event.what.clone(),
-            reason: event.reason.clone(),
-            unix_ms: event.unix_ms,
-            alarm: event.alarm,
-        });
+        let events = self.machine.events_after(after).chain(waiting).map(event_info);
         v1::ListEventsAnswer { events: events.collect(), cluster_time_ms: self.time().as_millis() }
     }
+}
+
+pub(super) fn event_info((number, event): (u64, &v1::EventRow)) -> v1::EventInfo {
+    let v1::EventRow { at_ms, unix_ms, subject, what, reason, alarm } = event.clone();
+    v1::EventInfo { number, at_ms, subject, what, reason, unix_ms, alarm }
 }

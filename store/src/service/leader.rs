@@ -239,6 +239,10 @@ impl Leader {
             origins.push(Origin::Own);
             commands.push(events);
         }
+        if let Some(calls) = replica.unaudited.take(self.format) {
+            origins.push(Origin::Own);
+            commands.push(calls);
+        }
         let unix_ms = replica.unix_ms_for_entry();
         let due = replica.machine.next_due().is_some_and(|due| due <= stamp)
             || replica.recent.open_second_ends_ms().is_some_and(|ends| ends <= unix_ms);

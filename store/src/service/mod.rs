@@ -9,6 +9,7 @@
 //! reader that is too slow for its queue is disconnected. A frontend is told only what is committed.
 
 mod admin;
+mod audit;
 mod clock;
 mod config;
 mod dns;
@@ -19,6 +20,7 @@ mod history_upkeep;
 mod journal;
 mod leader;
 mod leases;
+mod news;
 mod node;
 mod outbound;
 mod relationship_states;

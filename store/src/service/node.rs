@@ -11,6 +11,7 @@
 //! openraft and tonic, once for the program and once for each test.
 
 use super::admin::AdminService;
+use super::audit::name_call;
 use super::config::{StartError, StoreConfig};
 use super::dns::Updater;
 use super::figures::{self, Looker, StoreFigures, Surroundings};
@@ -41,7 +42,13 @@ use tokio::net::TcpListener;
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use tonic::body::Body;
+use tonic::codegen::http;
 use tonic_health::ServingStatus;
+use tower::layer::util::{Identity, Stack};
+use tower::util::MapRequestLayer;
+
+type NameCall = fn(http::Request<Body>) -> http::Request<Body>;
 
 /// The number of open files that a node needs. It may have five databases (log, state, history, a snapshot sent, one received)
 /// with 512 files each, and its connections.
@@ -50,6 +57,8 @@ const FILES_NEEDED: u64 = 4096;
 const ADMIN_QUEUE: usize = 16;
 /// How many questions to the history, and how many backups, may read the disk at once.
 const DISK_READERS: usize = 2;
+/// How many watches of events and pools a node serves at once.
+const WATCHES_MAX: usize = 256;
 /// How long an earlier process of this node may take to end after it was killed. It may have much memory to release.
 const PREDECESSOR_GOES: Duration = Duration::from_secs(10);
 const PREDECESSOR_POLL: Duration = Duration::from_millis(100);
@@ -134,19 +143,23 @@ impl StoreProcess {
             cluster: config.cluster.clone(),
             history_reads: Arc::new(Semaphore::new(DISK_READERS)),
             backups: Arc::new(Semaphore::new(DISK_READERS)),
+            watches: Arc::new(Semaphore::new(WATCHES_MAX)),
+            lists: Arc::default(),
         };
         let stop = CancellationToken::new();
         let (ended, stopped) = watch::channel(None);
         let (health, health_service) = tonic_health::server::health_reporter();
-        let reflection = tonic_reflection::server::Builder::configure()
-            .register_encoded_file_descriptor_set(leasehold_proto::DESCRIPTORS)
-            .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-            .build_v1()
-            .map_err(|error| StartError::Descriptors(error.to_string()))?;
+        let described = || {
+            tonic_reflection::server::Builder::configure()
+                .register_encoded_file_descriptor_set(leasehold_proto::DESCRIPTORS)
+                .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+        };
+        let undescribed = |error: tonic_reflection::server::Error| StartError::Descriptors(error.to_string());
         let session = FrontendSessionServer::new(SessionService::new(Arc::clone(&replica)))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MAX_MESSAGE_BYTES);
         let router = tls::server()
+            .layer(MapRequestLayer::new(name_call as NameCall))
             .add_service(session)
             .add_service(
                 AdminServer::new(admin)
@@ -156,7 +169,9 @@ impl StoreProcess {
             .add_service(LeasesServer::new(leases.clone()).max_encoding_message_size(PIECE_LEN_MAX))
             .add_service(node.service())
             .add_service(health_service)
-            .add_service(reflection);
+            .add_service(described().build_v1().map_err(undescribed)?)
+            // Python's library and older tools know only this one.
+            .add_service(described().build_v1alpha().map_err(undescribed)?);
         let server = tokio::spawn(serve(router, incoming, stop.clone(), ended.clone()));
         let (seen, surroundings) = watch::channel(Surroundings::default());
         let (data_dir, write_allowed) = (config.data_dir.clone(), config.timing.write_allowed());
@@ -242,7 +257,7 @@ fn raise_file_limit() {
 }
 
 async fn serve(
-    router: tonic::transport::server::Router,
+    router: tonic::transport::server::Router<Stack<MapRequestLayer<NameCall>, Identity>>,
     incoming: Incoming,
     stop: CancellationToken,
     ended: watch::Sender<Option<StopReason>>,

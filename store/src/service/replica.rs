@@ -6,6 +6,7 @@
 //! Invariants: the hub's outputs are passed on under the same lock under which they were made, so the messages of a
 //! connection keep their order. An entry that this program cannot apply is never counted as applied.
 
+use super::audit::Unaudited;
 use super::clock;
 use super::leader::size;
 use super::leases::{Moment, Recent};
@@ -52,6 +53,7 @@ pub(crate) struct Replica {
     pub(super) unnoted: VecDeque<v1::EventRow>,
     /// The number that the last proposed event will get.
     pub(super) last_event_proposed: u64,
+    pub(super) unaudited: Unaudited,
     /// What frontends last said of themselves.
     pub(super) frontend_processes: BTreeMap<FrontendId, v1::ProcessInfo>,
     pub(super) history: Option<Arc<History>>,
@@ -99,6 +101,7 @@ impl Replica {
             states: RelationshipStates::default(),
             full_pools: FullPools::default(),
             unnoted: VecDeque::new(),
+            unaudited: Unaudited::default(),
             frontend_processes: BTreeMap::new(),
             last_event_proposed: 0,
             history: None,
@@ -152,6 +155,12 @@ impl Replica {
         (self.machine.cluster().map_or(0, |(_, incarnation)| incarnation.into()), self.machine.applied().0)
     }
 
+    /// The last entry applied.
+    pub(super) fn revision(&self) -> v1::Revision {
+        let (incarnation, index) = self.position();
+        v1::Revision { incarnation, index }
+    }
+
     fn moment(&self) -> Moment {
         let (incarnation, index) = self.position();
         Moment { incarnation, index, time: self.machine.time(), unix_ms: self.last_unix_ms }
@@ -172,6 +181,7 @@ impl Replica {
         self.clock = None;
         self.proposals.clear();
         self.unnoted.clear();
+        self.unaudited = Unaudited::default();
         self.last_event_proposed = 0;
         self.frontend_processes.clear();
         self.zone_problems.clear();

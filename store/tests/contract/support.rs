@@ -176,7 +176,7 @@ pub(crate) async fn start_with(config: NodeConfig, connector: Connector) -> Resu
     let holder = Arc::new(Mutex::new(Counter::default()));
     let node = RaftNode::start(config, connector, Arc::clone(&holder)).await?;
     let service = InterceptedService::new(node.service(), move |mut request: tonic::Request<()>| {
-        request.extensions_mut().insert(PeerInfo { address, caller: Caller::InsecureLoopback });
+        request.extensions_mut().insert(PeerInfo { address, caller: Caller::InsecureLoopback, serial: None });
         Ok(request)
     });
     let server = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();

@@ -98,8 +98,8 @@ fn table() -> BTreeMap<String, Vec<Role>> {
     let rows = TABLE.lines().filter(|line| line.starts_with("| `") && line.contains("/"));
     let rows = rows.filter_map(|line| {
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
-        let [_, call, store, frontend, admin, viewer, _] = cells[..] else { return None };
-        let cells = [store, frontend, admin, viewer];
+        let [_, call, store, frontend, admin, operator, viewer, _] = cells[..] else { return None };
+        let cells = [store, frontend, admin, operator, viewer];
         let may = Role::ALL.into_iter().zip(cells).filter(|(_, cell)| *cell == "yes").map(|(role, _)| role);
         Some((call.trim_matches('`').to_owned(), may.collect()))
     });
@@ -112,7 +112,7 @@ async fn passes(cluster: &Cluster, node: &str, role: Role, path: &str) -> bool {
     let name = match role {
         Role::Store => "s2",
         Role::Frontend => "fe-a",
-        Role::Admin | Role::Viewer => "somebody",
+        Role::Admin | Role::Operator | Role::Viewer => "somebody",
     };
     let mut client = tonic::client::Grpc::new(cluster.channel(node, role, name));
     client.ready().await.unwrap();

@@ -28,6 +28,12 @@ look 'leases --link' ACTIVE
 serve 'admin trace' trace desk
 wait_until after_rebind grep 2001:db8:1::7 "$WORK/desk/run/leasehold-trace.log"
 stop trace desk
+for what in events leases pools; do
+    serve "follow $what" follow desk
+    wait_until grep following "$WORK/desk/run/leasehold-follow.log"
+    stop follow desk
+done
+look 'admin audit' Admin/PutHosts
 
 run 'network show'
 run 'config check'

@@ -88,7 +88,9 @@ pub fn there_and_back(lab: &Lab, database: Option<&database::Database<'_>>) -> R
     clients.add_newcomers(lab, 200)?;
     // A frontend that stops has five seconds to tell the store, and may need more after such a rush.
     wait_until("the store to have all leases", Duration::from_secs(120), || {
-        let active = cluster.admin(&["status"])?["leases"]["ACTIVE"].as_u64().unwrap_or(0);
+        let status = cluster.admin(&["status"])?;
+        let active: u64 =
+            [&status["leases"]["ACTIVE"], &status["fixed_leases"]].iter().filter_map(|n| n.as_u64()).sum();
         let is_told = active >= 2 * (client_count() as u64 + 200);
         Ok(is_told.then_some(()))
     })?;

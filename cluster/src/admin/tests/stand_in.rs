@@ -284,6 +284,55 @@ impl Admin for Node {
         Err(Status::unimplemented("tests/tests/neighbours asks a real store"))
     }
 
+    type WatchEventsStream = tokio_stream::Empty<Result<v1::EventPiece, Status>>;
+    type WatchPoolsStream = tokio_stream::Empty<Result<v1::PoolPiece, Status>>;
+
+    async fn page_leases(
+        &self,
+        _: Request<v1::PageLeasesRequest>,
+    ) -> Result<Response<v1::PageLeasesAnswer>, Status> {
+        Err(Status::unimplemented("tests/tests/operations asks a real store"))
+    }
+
+    async fn end_lease(&self, _: Request<v1::EndLeaseRequest>) -> Result<Response<v1::LeaseInfo>, Status> {
+        Err(Status::unimplemented("tests/tests/operations asks a real store"))
+    }
+
+    async fn quarantine_lease(
+        &self,
+        _: Request<v1::QuarantineLeaseRequest>,
+    ) -> Result<Response<v1::LeaseInfo>, Status> {
+        Err(Status::unimplemented("tests/tests/operations asks a real store"))
+    }
+
+    async fn unquarantine_lease(
+        &self,
+        _: Request<v1::UnquarantineLeaseRequest>,
+    ) -> Result<Response<v1::LeaseInfo>, Status> {
+        Err(Status::unimplemented("tests/tests/operations asks a real store"))
+    }
+
+    async fn watch_events(
+        &self,
+        _: Request<v1::WatchEventsRequest>,
+    ) -> Result<Response<Self::WatchEventsStream>, Status> {
+        Err(Status::unimplemented("tests/tests/operations asks a real store"))
+    }
+
+    async fn watch_pools(
+        &self,
+        _: Request<v1::WatchPoolsRequest>,
+    ) -> Result<Response<Self::WatchPoolsStream>, Status> {
+        Err(Status::unimplemented("tests/tests/operations asks a real store"))
+    }
+
+    async fn list_audit(
+        &self,
+        _: Request<v1::ListAuditRequest>,
+    ) -> Result<Response<v1::ListAuditAnswer>, Status> {
+        Err(Status::unimplemented("tests/tests/operations asks a real store"))
+    }
+
     async fn list_registrations(
         &self,
         request: Request<v1::ListRegistrationsRequest>,

@@ -221,7 +221,7 @@ file.toml:16: warning: tls.crl: crl.pem is not there, on this machine"
     assert!(said.contains("store.node: s2 at 0.0.0.0:7547 cannot be reached"), "{said}");
     let admin = format!("[admin]\nstore = [\"s1:7547\"]\n{tls}");
     let said = warnings(folder.path(), &admin);
-    assert!(said.contains("the store answers administrators and viewers alone"), "{said}");
+    assert!(said.contains("the store answers administrators, operators and viewers alone"), "{said}");
     authority.revoke(&folder.path().join("store-s1.pem")).unwrap();
     let revoked = warnings(folder.path(), &store(3, tls));
     assert!(

@@ -16,6 +16,9 @@ use std::sync::Arc;
 impl Machine {
     /// Stores a record that is new or changed.
     pub(in crate::machine) fn put_lease(&mut self, lease: Lease) {
+        if lease.state != LeaseState::Abandoned {
+            self.quarantines.remove(&lease.prefix);
+        }
         if !self.has_earlier_reminder(&lease) {
             self.due.remind(self.ending_of(&lease), Due::Lease(lease.prefix));
         }
@@ -66,7 +69,8 @@ impl Machine {
     fn quarantine_end(&self, lease: &Lease) -> ClusterTime {
         let Some(pool) = self.pools.get(&lease.pool) else { return ClusterTime::NEVER };
         let promises_over = expires_at(lease.valid_until, lease.valid, &self.timing());
-        (lease.state_since + pool.pool.decline_quarantine).max(promises_over)
+        let ordered = self.quarantines.get(&lease.prefix).copied();
+        ordered.unwrap_or(lease.state_since + pool.pool.decline_quarantine).max(promises_over)
     }
 
     /// When a lease ends by itself. Never, if it ended before.
@@ -105,7 +109,13 @@ impl Machine {
         Outcome::LeaseEnded(true)
     }
 
-    fn end_as(&mut self, state: LeaseState, mut lease: Lease, told: RelationshipId, out: &mut Applied) {
+    pub(super) fn end_as(
+        &mut self,
+        state: LeaseState,
+        mut lease: Lease,
+        told: RelationshipId,
+        out: &mut Applied,
+    ) {
         lease.state = state;
         lease.state_since = self.time;
         self.stamp(&mut lease, Epoch::NONE);

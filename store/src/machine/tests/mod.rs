@@ -17,6 +17,7 @@ mod imported;
 mod lab;
 mod leases;
 mod names;
+mod quarantine;
 mod reconfigure;
 mod registrations;
 mod removing;

@@ -1,10 +1,13 @@
 //! Each call of the service: who may make it, and which module answers it.
 
+use super::super::audit::{allow, by};
 use super::super::replica::lock;
+use super::audit::{address, flagged, some, whom};
+use super::watches::Watch;
 use super::{
-    AdminService, hosts, leases, may_read, operator, pools, registrations, reservations, view, warnings,
-    words,
+    AdminService, hosts, leases, may_read, pools, registrations, reservations, view, warnings, words,
 };
+use crate::machine::QuarantineAct;
 use futures::Stream;
 use leasehold_proto::convert;
 use leasehold_proto::identity::{Role, require_role};
@@ -22,6 +25,8 @@ type Leases = Pin<Box<dyn Stream<Item = Result<v1::LeaseInfo, Status>> + Send>>;
 impl Admin for AdminService {
     type ListLeasesStream = Leases;
     type TraceStream = Traced;
+    type WatchEventsStream = Watch<v1::EventPiece>;
+    type WatchPoolsStream = Watch<v1::PoolPiece>;
     type BackupStream = ReceiverStream<Result<v1::BackupPiece, Status>>;
 
     async fn status(
@@ -62,6 +67,17 @@ impl Admin for AdminService {
         let filter = leases::Filter::of(request.get_ref(), &lock(&self.replica).machine)?;
         let pieces = leases::stream(Arc::clone(&self.replica), filter);
         Ok(Response::new(Box::pin(pieces)))
+    }
+
+    async fn page_leases(
+        &self,
+        request: Request<v1::PageLeasesRequest>,
+    ) -> Result<Response<v1::PageLeasesAnswer>, Status> {
+        let asked = request.get_ref();
+        // Later pages come from the list that this node keeps, also if it leads no more.
+        let stale = !asked.page_token.is_empty() || asked.selection.as_ref().is_some_and(|which| which.stale);
+        self.read(&request, stale).await?;
+        self.page(request.into_inner()).await.map(Response::new)
     }
 
     async fn find_lease(
@@ -161,40 +177,75 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ApplyNetworkRequest>,
     ) -> Result<Response<v1::ApplyNetworkAnswer>, Status> {
-        let caller = require_role(&request, &[Role::Admin])?;
-        self.apply(request.into_inner(), &caller).await.map(Response::new)
+        if request.get_ref().dry_run {
+            let caller = allow(&self.replica, &request, &[Role::Admin], "dry run")?;
+            return self.apply(request.into_inner(), &caller).await.map(Response::new);
+        }
+        let call = self.audited(&request, &[Role::Admin], &request.get_ref().note)?;
+        call.end(self.apply(request.into_inner(), &call.caller).await)
     }
 
     async fn declare_frontend_down(
         &self,
         request: Request<v1::DeclareFrontendDownRequest>,
     ) -> Result<Response<v1::DeclareFrontendDownAnswer>, Status> {
-        let by = operator(&require_role(&request, &[Role::Admin])?);
-        Ok(Response::new(self.declare(request.get_ref(), &by).await?))
+        let asked = request.get_ref();
+        let call =
+            self.audited(&request, &[Role::Admin], &flagged(&asked.frontend, asked.withdraw, "withdraw"))?;
+        call.end(self.declare(asked, &call.by).await)
     }
 
     async fn remove_frontend(
         &self,
         request: Request<v1::RemoveFrontendRequest>,
     ) -> Result<Response<v1::RemoveFrontendAnswer>, Status> {
-        let by = operator(&require_role(&request, &[Role::Admin])?);
-        self.remove(request.get_ref(), &by).await.map(Response::new)
+        let call = self.audited(&request, &[Role::Admin], &request.get_ref().frontend)?;
+        call.end(self.remove(request.get_ref(), &call.by).await)
     }
 
     async fn free_lease(
         &self,
         request: Request<v1::FreeLeaseRequest>,
     ) -> Result<Response<v1::LeaseInfo>, Status> {
-        let by = operator(&require_role(&request, &[Role::Admin])?);
-        self.free(request.get_ref(), &by).await.map(Response::new)
+        let call = self.audited(&request, &[Role::Admin], &address(&request.get_ref().address))?;
+        call.end(self.free(request.get_ref(), &call.by).await)
+    }
+
+    async fn end_lease(
+        &self,
+        request: Request<v1::EndLeaseRequest>,
+    ) -> Result<Response<v1::LeaseInfo>, Status> {
+        let asked = request.get_ref();
+        let call = self.audited(&request, &Role::OPERATING, &address(&asked.address))?;
+        call.end(self.quarantine(&asked.address, QuarantineAct::End, &call.by).await)
+    }
+
+    async fn quarantine_lease(
+        &self,
+        request: Request<v1::QuarantineLeaseRequest>,
+    ) -> Result<Response<v1::LeaseInfo>, Status> {
+        let asked = request.get_ref();
+        let call = self.audited(&request, &Role::OPERATING, &address(&asked.address))?;
+        call.end(self.quarantine(&asked.address, QuarantineAct::Hold(asked.for_ms), &call.by).await)
+    }
+
+    async fn unquarantine_lease(
+        &self,
+        request: Request<v1::UnquarantineLeaseRequest>,
+    ) -> Result<Response<v1::LeaseInfo>, Status> {
+        let asked = request.get_ref();
+        let call = self.audited(&request, &Role::OPERATING, &address(&asked.address))?;
+        call.end(self.quarantine(&asked.address, QuarantineAct::Lift, &call.by).await)
     }
 
     async fn drain_frontend(
         &self,
         request: Request<v1::DrainFrontendRequest>,
     ) -> Result<Response<v1::DrainFrontendAnswer>, Status> {
-        let by = operator(&require_role(&request, &[Role::Admin])?);
-        Ok(Response::new(self.drain(request.get_ref(), &by).await?))
+        let asked = request.get_ref();
+        let call =
+            self.audited(&request, &Role::OPERATING, &flagged(&asked.frontend, !asked.on, "undrain"))?;
+        call.end(self.drain(asked, &call.by).await)
     }
 
     async fn list_conflicts(
@@ -217,12 +268,12 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ReconfigureRequest>,
     ) -> Result<Response<v1::ReconfigureAnswer>, Status> {
-        let by = operator(&require_role(&request, &[Role::Admin])?);
-        Ok(Response::new(self.order_reconfigure(request.get_ref(), &by).await?))
+        let call = self.audited(&request, &Role::OPERATING, &whom(request.get_ref()))?;
+        call.end(self.order_reconfigure(request.get_ref(), &call.by).await)
     }
 
     async fn trace(&self, request: Request<v1::TraceRequest>) -> Result<Response<Traced>, Status> {
-        let by = operator(&require_role(&request, &[Role::Admin, Role::Viewer])?);
+        let by = by(&require_role(&request, &Role::LOOKING)?);
         let tracing = self.trace_client(request.get_ref(), &by).await?;
         Ok(Response::new(Box::pin(tracing.into_stream())))
     }
@@ -233,6 +284,30 @@ impl Admin for AdminService {
     ) -> Result<Response<v1::ListEventsAnswer>, Status> {
         self.read(&request, request.get_ref().stale).await?;
         self.events(request.into_inner()).await.map(Response::new)
+    }
+
+    async fn watch_events(
+        &self,
+        request: Request<v1::WatchEventsRequest>,
+    ) -> Result<Response<Self::WatchEventsStream>, Status> {
+        may_read(&request)?;
+        self.watch_of_events(request.get_ref().after).await.map(Response::new)
+    }
+
+    async fn watch_pools(
+        &self,
+        request: Request<v1::WatchPoolsRequest>,
+    ) -> Result<Response<Self::WatchPoolsStream>, Status> {
+        may_read(&request)?;
+        self.watch_of_pools(request.get_ref().after).map(Response::new)
+    }
+
+    async fn list_audit(
+        &self,
+        request: Request<v1::ListAuditRequest>,
+    ) -> Result<Response<v1::ListAuditAnswer>, Status> {
+        allow(&self.replica, &request, &[Role::Admin], "")?;
+        self.audit(request.into_inner()).await.map(Response::new)
     }
 
     async fn find_holdings(
@@ -247,7 +322,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ListChangesRequest>,
     ) -> Result<Response<v1::ListChangesAnswer>, Status> {
-        require_role(&request, &[Role::Admin, Role::Viewer, Role::Store])?;
+        require_role(&request, &[Role::Admin, Role::Operator, Role::Viewer, Role::Store])?;
         if !request.get_ref().stale {
             self.lead(words::no_quorum_to_read).await?;
         }
@@ -258,8 +333,8 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
-        let by = operator(&require_role(&request, &[Role::Admin])?);
-        self.send_backup(request.get_ref().at_least_index, &by).await.map(Response::new)
+        let call = self.audited(&request, &[Role::Admin], "")?;
+        call.end(self.send_backup(request.get_ref().at_least_index, &call.by).await)
     }
 
     async fn list_hosts(
@@ -274,24 +349,35 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ImportLeasesRequest>,
     ) -> Result<Response<v1::ImportLeasesAnswer>, Status> {
-        let by = operator(&require_role(&request, &[Role::Admin])?);
-        self.import_some_leases(request.into_inner(), &by).await.map(Response::new)
+        let asked = request.get_ref();
+        let subject = flagged(&format!("{} leases", asked.leases.len()), asked.replace, "replace");
+        if asked.dry_run {
+            let by = by(&allow(&self.replica, &request, &[Role::Admin], &subject)?);
+            return self.import_some_leases(request.into_inner(), &by).await.map(Response::new);
+        }
+        let call = self.audited(&request, &[Role::Admin], &subject)?;
+        call.end(self.import_some_leases(request.into_inner(), &call.by).await)
     }
 
     async fn put_hosts(
         &self,
         request: Request<v1::PutHostsRequest>,
     ) -> Result<Response<v1::ChangeHostsAnswer>, Status> {
-        let by = operator(&require_role(&request, &[Role::Admin])?);
-        self.put_some_hosts(request.into_inner(), &by).await.map(Response::new)
+        let call = self.audited(
+            &request,
+            &Role::OPERATING,
+            &some(&request.get_ref().hosts, |host| host.name.clone()),
+        )?;
+        call.end(self.put_some_hosts(request.into_inner(), &call.by).await)
     }
 
     async fn remove_hosts(
         &self,
         request: Request<v1::RemoveHostsRequest>,
     ) -> Result<Response<v1::ChangeHostsAnswer>, Status> {
-        let by = operator(&require_role(&request, &[Role::Admin])?);
-        self.remove_some_hosts(request.into_inner(), &by).await.map(Response::new)
+        let call =
+            self.audited(&request, &Role::OPERATING, &some(&request.get_ref().names, String::clone))?;
+        call.end(self.remove_some_hosts(request.into_inner(), &call.by).await)
     }
 
     async fn list_reservation_waits(
@@ -314,8 +400,10 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::RepeatNames>,
     ) -> Result<Response<v1::RepeatNamesAnswer>, Status> {
-        let by = operator(&require_role(&request, &[Role::Admin])?);
-        self.repeat_some_names(request.into_inner(), &by).await.map(Response::new)
+        let asked = request.get_ref();
+        let subject = flagged(&some(&asked.addresses, |octets| address(octets)), asked.forget, "forget");
+        let call = self.audited(&request, &Role::OPERATING, &subject)?;
+        call.end(self.repeat_some_names(request.into_inner(), &call.by).await)
     }
 
     async fn list_registrations(

@@ -11,6 +11,7 @@ use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::v1;
 use leasehold_proto::words::{Duid, LinkId, Prefix};
 use std::collections::VecDeque;
+use std::sync::Arc;
 use tonic::Status;
 
 /// The most records that are looked at while the lock is held once.
@@ -59,6 +60,13 @@ impl Filter {
         };
         let left = if request.limit == 0 { u64::MAX } else { u64::from(request.limit) };
         Ok(Self { link, pool, duid, state, left })
+    }
+
+    /// All wanted leases, in the order of their prefixes.
+    pub(super) fn all(&self, machine: &Machine) -> Vec<Arc<Lease>> {
+        let wanted =
+            leases_above(machine, None).filter_map(|(_, lease)| lease.filter(|l| self.wants(l, machine)));
+        wanted.take(usize::try_from(self.left).unwrap_or(usize::MAX)).collect()
     }
 
     fn wants(&self, lease: &Lease, machine: &Machine) -> bool {

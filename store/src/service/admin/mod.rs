@@ -1,12 +1,13 @@
 //! The gRPC service for administrators.
 //!
-//! Owns: permissions (Admin may do everything, Viewer may read), linearizable reads, and the handling of each call.
+//! Owns: permissions by role, linearizable reads, and the handling of each call.
 //! Does not know: how answers are shown to people. Inputs: requests, never trusted. Outputs: views of the machine, the
 //! hub and Raft (`view`), and lists in bounded pieces (`leases`). Invariants: a read sees everything that was committed
 //! before it, unless the caller accepts stale data. Otherwise it fails and names the leader. The lock is held for one
 //! piece at a time.
 
 mod acts;
+mod audit;
 mod backup;
 mod calls;
 mod history;
@@ -15,21 +16,25 @@ mod import;
 mod leases;
 mod names;
 mod network;
+pub(super) mod pages;
 mod pools;
 mod processes;
+mod quarantine;
 mod reconfigure;
 mod registrations;
 mod reservations;
 mod trace;
 pub(super) mod view;
 pub(super) mod warnings;
+mod watches;
 mod words;
 
+use super::audit::Audited;
 use super::leader::AdminCommand;
 use super::replica::{Replica, SharedReplica, lock};
 use crate::machine::{Command, FORMAT_VERSION, Machine, Outcome};
 use crate::raft::{NodeMetrics, NodeRole, RaftNode, ReadError};
-use leasehold_proto::identity::{Caller, Role, require_role};
+use leasehold_proto::identity::{Role, require_role};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -53,21 +58,20 @@ pub(super) struct AdminService {
     /// Places for questions to the history, and for backups.
     pub(super) history_reads: Arc<Semaphore>,
     pub(super) backups: Arc<Semaphore>,
+    /// Places for watches of events and pools.
+    pub(super) watches: Arc<Semaphore>,
+    pub(super) lists: Arc<pages::Lists>,
 }
 
 fn may_read<T>(request: &Request<T>) -> Result<(), Status> {
-    require_role(request, &[Role::Admin, Role::Viewer]).map(drop)
-}
-
-/// The caller's name, for the journal.
-fn operator(caller: &Caller) -> String {
-    match caller.identity() {
-        Some(identity) => format!("by {}", identity.name()),
-        None => "by somebody on the store's own host".to_owned(),
-    }
+    require_role(request, &Role::LOOKING).map(drop)
 }
 
 impl AdminService {
+    fn audited<T>(&self, request: &Request<T>, roles: &[Role], subject: &str) -> Result<Audited, Status> {
+        Audited::begin(&self.replica, request, roles, subject)
+    }
+
     /// Checks that the caller may read. Then waits until a read on this node sees everything that was committed before,
     /// unless stale data will do.
     async fn read<T>(&self, request: &Request<T>, stale: bool) -> Result<(), Status> {

@@ -4,7 +4,7 @@ use super::super::replica::Replica;
 use super::processes::Processes;
 use crate::machine::{Machine, RangeStatus, RangeView, SessionView};
 use crate::raft::{MemberMetrics, NodeMetrics, NodeRole};
-use leasehold_proto::lease::Lease;
+use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::v1;
 use leasehold_proto::words::{Epoch, FrontendId, PoolId};
 use std::collections::BTreeMap;
@@ -17,6 +17,8 @@ pub(super) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
     let fixed = lease.pool == PoolId(0);
     // A lease from before `since` was promised to the reservation's previous host.
     let reservation = machine.reservation(lease.prefix).filter(|r| fixed && lease.born >= r.since);
+    let is_held_back = !fixed && lease.state == LeaseState::Abandoned;
+    let quarantine = is_held_back.then(|| machine.quarantine_until(lease.prefix)).flatten();
     v1::LeaseInfo {
         fixed,
         host: reservation.map(|r| super::reservations::host_name(machine, r)).unwrap_or_default(),
@@ -25,6 +27,7 @@ pub(super) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
         pool_name: machine.pool(lease.pool).map(|p| p.name.clone()).unwrap_or_default(),
         frontend: machine.session(lease.epoch).map(|s| s.frontend.to_string()).unwrap_or_default(),
         cluster_time_ms: replica.time().as_millis(),
+        quarantine_until_ms: quarantine.map_or(0, |until| until.as_millis()),
     }
 }
 
@@ -112,7 +115,7 @@ fn links_down(replica: &Replica, frontend: &FrontendId) -> Vec<String> {
     down.map(|down| format!("{}: {}", name(down.link), down.reason)).collect()
 }
 
-fn millis(span: Duration) -> u64 {
+pub(super) fn millis(span: Duration) -> u64 {
     u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
 }
 

@@ -9,9 +9,10 @@ mod selection;
 
 pub(super) use recent::{Moment, Recent};
 
+use super::news::{need_news, place_among, send};
 use super::replica::{Replica, lock};
 use crate::machine::HeldChange;
-use crate::raft::{NodeRole, RaftNode};
+use crate::raft::RaftNode;
 use index::Index;
 use leasehold_proto::feed::PIECE_EACH;
 use leasehold_proto::identity::{Role, require_role};
@@ -22,7 +23,7 @@ use leasehold_proto::v1::{self, LeasePiece};
 use selection::{Selection, piece, sent};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{Semaphore, mpsc};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
@@ -35,8 +36,6 @@ const WATCHES_MAX: usize = 4096;
 const PIECE_LEASES: usize = 512;
 /// The most entries that a watch takes while it holds the lock once.
 const ENTRIES_AT_ONCE: usize = 64;
-/// How long a caller may leave a piece unread. Longer than a frontend waits for its requestor.
-const READ_TIMEOUT: Duration = Duration::from_secs(360);
 const FOLLOW_EACH: Duration = Duration::from_secs(1);
 
 type Pieces = mpsc::Sender<Result<LeasePiece, Status>>;
@@ -47,17 +46,6 @@ pub(super) struct LeasesService {
     index: Arc<Mutex<Index>>,
     queries: Arc<Semaphore>,
     watches: Arc<Semaphore>,
-}
-
-fn place_among(places: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Status> {
-    Arc::clone(places)
-        .try_acquire_owned()
-        .map_err(|_| Status::resource_exhausted("too many ask this node for leases"))
-}
-
-/// Whether the caller is still there.
-async fn send(pieces: &Pieces, piece: Result<LeasePiece, Status>) -> bool {
-    matches!(timeout(READ_TIMEOUT, pieces.send(piece)).await, Ok(Ok(())))
 }
 
 impl LeasesService {
@@ -86,26 +74,6 @@ impl LeasesService {
             (index.catch_up(&replica), read(&index))
         };
         spawn_blocking(work).await.map_err(|error| Status::internal(error.to_string()))
-    }
-
-    /// Refuses on a node that may be far behind. A node without a cluster must not say that there are no leases.
-    fn need_news(&self, stale: bool) -> Result<(), Status> {
-        let raft = self.node.metrics_now();
-        let is_current = raft.leader.is_some()
-            && (raft.role != NodeRole::Leader || raft.hears_majority())
-            && raft.applied.unwrap_or(0) + ENTRIES_AT_ONCE as u64 >= raft.last_log.unwrap_or(0);
-        let is_founded = {
-            // While a cluster is being restored, it has its network before its leases.
-            let machine = &lock(self.node.holder()).machine;
-            machine.cluster().is_some() && machine.network().is_some()
-        };
-        if !is_founded {
-            Err(Status::unavailable("it has no network yet"))
-        } else if !stale && !is_current {
-            Err(Status::unavailable("it hears no leader, or is behind"))
-        } else {
-            Ok(())
-        }
     }
 
     async fn answer(&self, selection: Selection, pieces: &Pieces) -> Result<(), Status> {
@@ -181,7 +149,7 @@ impl LeasesService {
             // A node that is behind the caller stays silent, and is left.
             let is_due = told_secs != Some(reached.unix_ms / 1000) || told_at.elapsed() >= PIECE_EACH;
             if is_due && reached.index >= index {
-                self.need_news(false)?;
+                need_news(&self.node, false)?;
                 next.push(piece(reached, Vec::new(), is_drained));
                 (told_secs, told_at) = (Some(reached.unix_ms / 1000), Instant::now());
             }
@@ -213,7 +181,7 @@ fn changes_of<'c>(
     ended.map(|lease| (lease, true)).into_iter().chain(new.map(|lease| (lease, false)))
 }
 
-const READERS: [Role; 3] = [Role::Admin, Role::Viewer, Role::Frontend];
+const READERS: [Role; 4] = [Role::Admin, Role::Operator, Role::Viewer, Role::Frontend];
 
 #[tonic::async_trait]
 impl Leases for LeasesService {
@@ -226,7 +194,7 @@ impl Leases for LeasesService {
     ) -> Result<Response<Self::QueryStream>, Status> {
         require_role(&request, &READERS)?;
         let request = request.into_inner();
-        self.need_news(request.stale)?;
+        need_news(&self.node, request.stale)?;
         let selection = Selection::read(request.selection, &lock(self.node.holder()).machine)?;
         let (place, service, (pieces, read)) = (place_among(&self.queries)?, self.clone(), mpsc::channel(2));
         tokio::spawn(async move {
@@ -246,7 +214,7 @@ impl Leases for LeasesService {
     ) -> Result<Response<Self::WatchStream>, Status> {
         require_role(&request, &READERS)?;
         let request = request.into_inner();
-        self.need_news(false)?;
+        need_news(&self.node, false)?;
         let selection = Selection::read(request.selection, &lock(self.node.holder()).machine)?;
         let (place, service, (pieces, read)) = (place_among(&self.watches)?, self.clone(), mpsc::channel(2));
         tokio::spawn(async move {

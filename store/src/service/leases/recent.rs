@@ -70,7 +70,7 @@ impl Recent {
         self.latest
     }
 
-    pub(super) fn news(&self) -> watch::Receiver<()> {
+    pub(in crate::service) fn news(&self) -> watch::Receiver<()> {
         self.news.subscribe()
     }
 

@@ -1,0 +1,73 @@
+//! Reads leases page by page, all at one revision.
+
+use leasehold_proto::v1;
+use tonic::{Code, Response};
+
+use super::connect::{AdminError, StoreAccess};
+
+const PAGE_SIZE: u32 = 5000;
+
+/// A list of leases that is being read.
+pub struct Pages {
+    access: StoreAccess,
+    /// `None` after the last page.
+    request: Option<v1::PageLeasesRequest>,
+}
+
+impl Pages {
+    /// The next page; `None` after the last.
+    ///
+    /// # Errors
+    /// As [`StoreAccess::call`]. The list cannot go on at another node.
+    pub async fn next(&mut self) -> Result<Option<v1::PageLeasesAnswer>, AdminError> {
+        let Some(request) = self.request.take() else { return Ok(None) };
+        let page = self.access.call(async |mut store| match store.page_leases(request.clone()).await {
+            // The first release has only the stream.
+            Err(status) if status.code() == Code::Unimplemented => {
+                let mut stream =
+                    store.list_leases(request.selection.clone().unwrap_or_default()).await?.into_inner();
+                let mut leases = Vec::new();
+                while let Some(lease) = stream.message().await? {
+                    leases.push(lease);
+                }
+                Ok(Response::new(v1::PageLeasesAnswer {
+                    total: leases.len() as u64,
+                    leases,
+                    ..Default::default()
+                }))
+            }
+            answer => answer,
+        });
+        let page = page.await?;
+        if !page.next_page_token.is_empty() {
+            self.request =
+                Some(v1::PageLeasesRequest { page_token: page.next_page_token.clone(), ..request });
+        }
+        Ok(Some(page))
+    }
+}
+
+impl StoreAccess {
+    /// The selected leases, for a caller that needs only one page at a time.
+    #[must_use]
+    pub fn pages(&self, selection: &v1::ListLeasesRequest) -> Pages {
+        let request = v1::PageLeasesRequest {
+            selection: Some(selection.clone()),
+            page_size: PAGE_SIZE,
+            page_token: Vec::new(),
+        };
+        Pages { access: self.staying(), request: Some(request) }
+    }
+
+    /// All selected leases.
+    ///
+    /// # Errors
+    /// As [`Pages::next`].
+    pub async fn leases(&self, selection: &v1::ListLeasesRequest) -> Result<Vec<v1::LeaseInfo>, AdminError> {
+        let (mut pages, mut leases) = (self.pages(selection), Vec::new());
+        while let Some(page) = pages.next().await? {
+            leases.extend(page.leases);
+        }
+        Ok(leases)
+    }
+}

@@ -1,0 +1,73 @@
+//! `leasehold admin lease end`, `quarantine` and `unquarantine`.
+
+use std::net::Ipv6Addr;
+
+use clap::Subcommand;
+use leasehold_proto::v1;
+
+use super::arguments::parse_lease;
+use super::connect::StoreAccess;
+use super::{AdminCommand, print, table, view};
+use crate::config::parse_span;
+use crate::exit::Failure;
+
+#[derive(Debug, Subcommand)]
+pub(super) enum QuarantineAction {
+    /// Take a lease from its client, who gets another one at its next Renew. Others get the address only after the
+    /// client's lifetime.
+    End {
+        /// The address; a prefix may be written as it is listed.
+        #[arg(value_parser = parse_lease)]
+        address: Ipv6Addr,
+    },
+    /// End a lease, and give its address to nobody for a while.
+    Quarantine {
+        /// The address; a prefix may be written as it is listed.
+        #[arg(value_parser = parse_lease)]
+        address: Ipv6Addr,
+        /// For how long, as 7d, or `ever` [default: the pool's decline_quarantine].
+        #[arg(long = "for", value_name = "SPAN", value_parser = parse_for)]
+        for_ms: Option<u64>,
+    },
+    /// End the quarantine of an address, also of one that a client declined.
+    Unquarantine {
+        /// The address; a prefix may be written as it is listed.
+        #[arg(value_parser = parse_lease)]
+        address: Ipv6Addr,
+    },
+}
+
+fn parse_for(text: &str) -> Result<u64, String> {
+    if text == "ever" {
+        return Ok(u64::MAX);
+    }
+    match u64::try_from(parse_span(text)?.as_millis()) {
+        Ok(0) => Err("a quarantine lasts longer than 0. `lease end` ends a lease without one".to_owned()),
+        millis => Ok(millis.unwrap_or(u64::MAX)),
+    }
+}
+
+pub(super) async fn act(
+    command: &AdminCommand,
+    access: &StoreAccess,
+    action: &QuarantineAction,
+) -> Result<String, Failure> {
+    let answer = access.call(async |mut store| match *action {
+        QuarantineAction::End { address } => {
+            store.end_lease(v1::EndLeaseRequest { address: address.octets().to_vec() }).await
+        }
+        QuarantineAction::Quarantine { address, for_ms } => {
+            let request = v1::QuarantineLeaseRequest {
+                address: address.octets().to_vec(),
+                for_ms: for_ms.unwrap_or(0),
+            };
+            store.quarantine_lease(request).await
+        }
+        QuarantineAction::Unquarantine { address } => {
+            store
+                .unquarantine_lease(v1::UnquarantineLeaseRequest { address: address.octets().to_vec() })
+                .await
+        }
+    });
+    print(command, &view::LeaseView::of(&answer.await?), table::lease)
+}

@@ -1,0 +1,189 @@
+//! The way of a call into the audit.
+//!
+//! Its record is queued before the call proposes anything, so no change is committed without it. The result follows in a
+//! later entry. Only the leader can write the audit: other nodes have their log alone.
+
+use super::clock;
+use super::replica::{Replica, SharedReplica, lock};
+use crate::machine::{Command, FORMAT_VERSION};
+use leasehold_proto::identity::{Caller, PeerInfo, Role, require_role};
+use leasehold_proto::v1::AuditRecord;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use tonic::codegen::http;
+use tonic::{Code, Request, Response, Status};
+
+/// The most characters of a subject or a reason.
+const TEXT_MAX: usize = 200;
+/// The most records that wait to be proposed. They wait for long only during an upgrade.
+const WAITING_MAX: usize = 10_000;
+/// Of one caller's denied calls, one is kept in this time. Otherwise a viewer could push all else out of the audit.
+const DENIED_EACH_MS: u64 = 60_000;
+
+/// The path of a call, which tonic does not hand on to services.
+#[derive(Clone)]
+struct Path(http::Uri);
+
+fn call_name(uri: &http::Uri) -> Option<&str> {
+    uri.path().strip_prefix("/leasehold.v1.")
+}
+
+/// Lets a request carry the name of its call.
+pub(super) fn name_call(mut request: http::Request<tonic::body::Body>) -> http::Request<tonic::body::Body> {
+    let uri = request.uri().clone();
+    if let Some(call) = call_name(&uri).filter(|call| !call.starts_with("Raft/")) {
+        tracing::debug!(call, "a call has come");
+        request.extensions_mut().insert(Path(uri));
+    }
+    request
+}
+
+/// The records that the leader has yet to propose.
+#[derive(Default)]
+pub(super) struct Unaudited {
+    waiting: VecDeque<AuditRecord>,
+    /// When a denied call was last kept, by the role and name of the caller.
+    denied: BTreeMap<(String, String), u64>,
+}
+
+impl Unaudited {
+    /// The command for the records that wait. They wait for as long as the log has a format that knows no audit.
+    pub(super) fn take(&mut self, format: u32) -> Option<Command> {
+        let is_due = format == FORMAT_VERSION && !self.waiting.is_empty();
+        is_due.then(|| Command::NoteCalls(self.waiting.drain(..).collect()))
+    }
+
+    fn keeps_denied(&mut self, record: &AuditRecord) -> bool {
+        self.denied.retain(|_, at| record.unix_ms.abs_diff(*at) < DENIED_EACH_MS);
+        let caller = (record.role.clone(), record.name.clone());
+        !self.denied.contains_key(&caller) && self.denied.insert(caller, record.unix_ms).is_none()
+    }
+}
+
+impl Replica {
+    fn note_call(&mut self, record: &AuditRecord) {
+        if self.clock.is_some() {
+            if self.unaudited.waiting.len() == WAITING_MAX {
+                self.unaudited.waiting.pop_front();
+            }
+            self.unaudited.waiting.push_back(record.clone());
+            self.wake.notify_one();
+        }
+    }
+}
+
+fn shortened(text: &str) -> String {
+    text.chars().take(TEXT_MAX).collect()
+}
+
+fn record_of<T>(request: &Request<T>, subject: &str) -> AuditRecord {
+    let peer = request.extensions().get::<PeerInfo>();
+    let identity = peer.and_then(|peer| peer.caller.identity());
+    let call = request.extensions().get::<Path>().and_then(|path| call_name(&path.0));
+    let unix_ms = clock::unix_ms();
+    AuditRecord {
+        id: getrandom::u64().unwrap_or(unix_ms),
+        unix_ms,
+        call: call.unwrap_or_default().to_owned(),
+        subject: shortened(subject),
+        role: identity.map(|who| who.role().to_string()).unwrap_or_default(),
+        name: identity.map(|who| who.name().to_owned()).unwrap_or_default(),
+        certificate: peer.and_then(|peer| peer.serial.as_deref()).unwrap_or_default().to_owned(),
+        from: peer.map(|peer| peer.address.to_string()).unwrap_or_default(),
+        ..Default::default()
+    }
+}
+
+fn log(record: &AuditRecord) {
+    let AuditRecord { call, subject, role, name, certificate, from, result, reason, .. } = record;
+    if result == "denied" {
+        tracing::warn!(
+            event = "call_denied",
+            call,
+            role,
+            name,
+            certificate,
+            from,
+            "a role does not allow a call"
+        );
+    } else {
+        tracing::info!(
+            event = "call_audited",
+            call,
+            subject,
+            role,
+            name,
+            certificate,
+            from,
+            result,
+            reason,
+            "a call has ended"
+        );
+    }
+}
+
+/// Checks the role of the caller, and notes the call if it is denied.
+pub(super) fn allow<T>(
+    replica: &SharedReplica,
+    request: &Request<T>,
+    roles: &[Role],
+    subject: &str,
+) -> Result<Caller, Status> {
+    require_role(request, roles).inspect_err(|_| {
+        let record = AuditRecord { result: "denied".into(), ..record_of(request, subject) };
+        log(&record);
+        let mut replica = lock(replica);
+        if replica.unaudited.keeps_denied(&record) {
+            replica.note_call(&record);
+        }
+    })
+}
+
+/// A call of the audit that is under way. If it is dropped, its result stays unknown.
+pub(super) struct Audited {
+    replica: SharedReplica,
+    record: AuditRecord,
+    pub(super) caller: Caller,
+    /// The caller's name, for the journal.
+    pub(super) by: String,
+}
+
+/// The caller's name, for the journal.
+pub(super) fn by(caller: &Caller) -> String {
+    match caller.identity() {
+        Some(identity) => format!("by {}", identity.name()),
+        None => "by somebody on the store's own host".to_owned(),
+    }
+}
+
+impl Audited {
+    /// Checks the role of the caller, and notes the call.
+    pub(super) fn begin<T>(
+        replica: &SharedReplica,
+        request: &Request<T>,
+        roles: &[Role],
+        subject: &str,
+    ) -> Result<Self, Status> {
+        let caller = allow(replica, request, roles, subject)?;
+        let record = record_of(request, subject);
+        lock(replica).note_call(&record);
+        Ok(Self { replica: Arc::clone(replica), record, by: by(&caller), caller })
+    }
+
+    /// Notes the result, and hands it on.
+    pub(super) fn end<A>(&self, result: Result<A, Status>) -> Result<Response<A>, Status> {
+        let mut record = self.record.clone();
+        (record.result, record.reason) = match &result {
+            Ok(_) => ("done".to_owned(), String::new()),
+            // The caller asks the leader next, who notes the call.
+            Err(status) if status.metadata().contains_key(super::LEADER_METADATA) => {
+                return result.map(Response::new);
+            }
+            Err(status) if status.code() == Code::Unavailable => (String::new(), shortened(status.message())),
+            Err(status) => ("refused".to_owned(), shortened(status.message())),
+        };
+        log(&record);
+        lock(&self.replica).note_call(&record);
+        result.map(Response::new)
+    }
+}

@@ -1,0 +1,107 @@
+//! Many leases in pages, while they change.
+
+use std::net::Ipv6Addr;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use leasehold::local::LocalCluster;
+use leasehold_proto::v1;
+use leasehold_tests::cluster::{binary, serving};
+
+use super::size;
+
+const FIRST: u128 = Ipv6Addr::new(0x2001, 0xdb8, 1, 0, 1, 0, 0, 0).to_bits();
+
+fn import(cluster: &mut LocalCluster, numbers: std::ops::Range<u32>) {
+    let lease = |number: u32| v1::ImportedLease {
+        prefix: Some(v1::Prefix {
+            address: (FIRST + u128::from(number)).to_be_bytes().to_vec(),
+            length_bits: 128,
+        }),
+        kind: v1::IaKind::Na.into(),
+        duid: [&[0, 3, 0, 1, 2, 0][..], &number.to_be_bytes()].concat(),
+        preferred_lifetime_secs: 1800,
+        valid_lifetime_secs: 3600,
+        left_secs: 3600,
+        ..Default::default()
+    };
+    for first in numbers.clone().step_by(1000) {
+        let request = v1::ImportLeasesRequest {
+            leases: (first..numbers.end.min(first + 1000)).map(lease).collect(),
+            ..Default::default()
+        };
+        cluster
+            .ask("an import", async |access| {
+                access.call(async |mut store| store.import_leases(request.clone()).await).await
+            })
+            .unwrap();
+    }
+}
+
+/// A figure of a process's memory, in MiB. `None` once it has ended.
+fn memory(pid: u32, figure: &str) -> Option<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    Some(
+        status
+            .lines()
+            .find_map(|line| line.strip_prefix(figure))?
+            .split_whitespace()
+            .nth(1)?
+            .parse::<u64>()
+            .ok()?
+            >> 10,
+    )
+}
+
+#[test]
+fn all_pages_are_of_one_revision() {
+    let count = size("LEASEHOLD_PAGED_LEASES", 11_000);
+    let (mut cluster, _folder) = serving();
+    import(&mut cluster, 0..count);
+    let last = (FIRST + u128::from(count - 1)).to_be_bytes().to_vec();
+    let pages = cluster.ask("pages", async |access| {
+        let mut pages = access.pages(&v1::ListLeasesRequest::default());
+        let mut seen = Vec::new();
+        while let Some(page) = pages.next().await? {
+            let is_active =
+                |info: &&v1::LeaseInfo| info.lease.as_ref().unwrap().state() == v1::LeaseState::Active;
+            seen.push((page.revision, page.total, page.leases.iter().filter(is_active).count()));
+            if seen.len() == 1 {
+                let request = v1::EndLeaseRequest { address: last.clone() };
+                access.call(async |mut store| store.end_lease(request.clone()).await).await?;
+            }
+        }
+        Ok(seen)
+    });
+    let pages = pages.unwrap();
+    assert!(
+        pages.len() > 2 && pages.iter().all(|page| (page.0, page.1) == (pages[0].0, count.into())),
+        "{pages:?}"
+    );
+    assert_eq!(
+        pages.iter().map(|page| page.2).sum::<usize>(),
+        count as usize,
+        "the last lease ended too late to show"
+    );
+
+    let leader = cluster.leader().unwrap();
+    let store = cluster.pid(&leader).unwrap();
+    let (before, began) = (memory(store, "VmRSS").unwrap(), Instant::now());
+    let listing = cluster.layout().folder().join("leases.json");
+    let mut command = Command::new(binary());
+    command.args(["admin", "--output", "json", "leases", "-c"]).arg(cluster.layout().profile_file());
+    let mut command =
+        command.stdin(Stdio::null()).stdout(std::fs::File::create(&listing).unwrap()).spawn().unwrap();
+    let (mut of_store, mut of_command) = (before, 0);
+    while let Some(now) = memory(command.id(), "VmHWM") {
+        (of_store, of_command) = (of_store.max(memory(store, "VmRSS").unwrap()), now);
+        assert!(began.elapsed() < Duration::from_secs(600));
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    assert!(command.wait().unwrap().success());
+    println!(
+        "{count} leases as JSON: {:.1?}; the command took {of_command} MiB, the leader grew from {before} to {of_store} MiB",
+        began.elapsed()
+    );
+    assert_eq!(std::fs::read_to_string(listing).unwrap().matches("\"duid\"").count(), count as usize);
+}
