@@ -9,7 +9,7 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use leasehold::certs::{Authority, Validity};
+use leasehold::certs::{CertificateAuthority, Validity};
 use leasehold::local::LocalCluster;
 use leasehold_proto::identity::Role;
 use leasehold_tests::cluster::Ending;
@@ -24,8 +24,10 @@ fn size(variable: &str, in_ci: u32) -> u32 {
 /// Issues a certificate. Returns the files of the authority, the certificate and its key.
 fn issue(cluster: &LocalCluster, role: Role, name: &str) -> [PathBuf; 3] {
     let folder = cluster.layout().certificates();
-    let issued =
-        Authority::open(&folder).unwrap().issue(role, name, Validity::days(1).unwrap(), &folder).unwrap();
+    let issued = CertificateAuthority::open(&folder)
+        .unwrap()
+        .issue(role, name, Validity::days(1).unwrap(), &folder)
+        .unwrap();
     [issued.files.ca, issued.files.cert, issued.files.key]
 }
 
