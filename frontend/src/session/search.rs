@@ -3,7 +3,8 @@
 //! Owns the order of attempts and the pauses. Does not connect, sleep or make random numbers: the caller supplies one
 //! for the jitter. Rules:
 //!
-//! - The configured nodes are tried in turn, each once a round, with a pause between rounds.
+//! - The configured nodes are tried in turn, each once a round, with a pause between rounds. So are the members that
+//!   the store named last.
 //! - If a node says where the leader is, that one is tried at once, a few times a round, unless it has just refused
 //!   this frontend.
 //! - If a connection breaks after it had served, a new round starts at once, with that node last.
@@ -37,7 +38,9 @@ pub(super) enum Step {
 /// The state of the search.
 #[derive(Debug)]
 pub(super) struct Search {
+    /// The configured nodes, and then other members.
     stores: Vec<String>,
+    configured: usize,
     /// Whether to try a leader's address that is not configured. Only an authenticated node may name one.
     trusting: bool,
     /// The next node in turn, as a position in `stores`.
@@ -58,6 +61,7 @@ impl Search {
     /// Begins a search among these nodes. Without nodes, it only returns pauses.
     pub(super) fn new(stores: Vec<String>, trusting: bool) -> Self {
         Self {
+            configured: stores.len(),
             stores,
             trusting,
             turn: 0,
@@ -88,6 +92,20 @@ impl Search {
         self.pause = (self.pause * 2).min(PAUSE_MAX);
         self.begin_round();
         Step::Pause(pause / 2 + (pause / 2).mul_f64(f64::from(random) / f64::from(u32::MAX)))
+    }
+
+    /// An authenticated node has named the store's members. They may have changed since the configuration was read.
+    pub(super) fn learn(&mut self, members: &[String]) {
+        if !self.trusting || members.is_empty() {
+            return;
+        }
+        self.stores.truncate(self.configured);
+        for member in members {
+            if !self.stores.contains(member) {
+                self.stores.push(member.clone());
+            }
+        }
+        self.turn %= self.stores.len();
     }
 
     /// The node tried last is not the leader, and may have named the leader.

@@ -85,6 +85,15 @@ pub(super) struct ConnectionResult {
     pub(super) served: Option<Duration>,
     /// Why it ended.
     pub(super) end: End,
+    /// The addresses of the store's nodes, if this node has told them.
+    pub(super) stores: Vec<String>,
+}
+
+/// What a connection has brought so far.
+#[derive(Debug, Default)]
+struct Heard {
+    welcomed_at: Option<Instant>,
+    stores: Vec<String>,
 }
 
 /// Connects to a node and carries messages until the connection ends.
@@ -94,12 +103,12 @@ pub(super) async fn talk(
     inbox: &Inbox,
     state: &watch::Sender<SessionState>,
 ) -> ConnectionResult {
-    let mut welcomed_at = None;
+    let mut heard = Heard::default();
     let end = match open(config, store).await {
-        Ok(client) => converse(client, &config.security, store, inbox, state, &mut welcomed_at).await,
+        Ok(client) => converse(client, &config.security, store, inbox, state, &mut heard).await,
         Err(end) => end,
     };
-    ConnectionResult { served: welcomed_at.map(|at: Instant| at.elapsed()), end }
+    ConnectionResult { served: heard.welcomed_at.map(|at| at.elapsed()), end, stores: heard.stores }
 }
 
 pub(super) type Client = FrontendSessionClient<tonic::transport::Channel>;
@@ -130,14 +139,14 @@ async fn converse(
     store: &str,
     inbox: &Inbox,
     state: &watch::Sender<SessionState>,
-    welcomed_at: &mut Option<Instant>,
+    heard: &mut Heard,
 ) -> End {
     let (line, line_end) = line();
     // Before the call, because a store may answer the call only after Hello.
     if let Err(gone) = inbox.put(FromSession::Connected(line)).await {
         return gone.into();
     }
-    let end = match exchange(client, security, line_end, store, inbox, state, welcomed_at).await {
+    let end = match exchange(client, security, line_end, store, inbox, state, heard).await {
         Ok(never) => match never {},
         Err(end) => end,
     };
@@ -154,7 +163,7 @@ async fn exchange(
     store: &str,
     inbox: &Inbox,
     state: &watch::Sender<SessionState>,
-    welcomed_at: &mut Option<Instant>,
+    heard: &mut Heard,
 ) -> Result<std::convert::Infallible, End> {
     let LineEnd { queue, mut hung_up } = line_end;
     let commits = Arc::new(Commits::default());
@@ -182,7 +191,7 @@ async fn exchange(
         .map_err(|status| End::Broken(in_words(&status)))?
         .into_inner();
     loop {
-        let (patience, late) = match welcomed_at {
+        let (patience, late) = match heard.welcomed_at {
             Some(_) => (SILENCE_MAX, End::Silent),
             None => (WELCOME_TIMEOUT, End::NoAnswer(WELCOME_TIMEOUT)),
         };
@@ -197,12 +206,15 @@ async fn exchange(
             },
         };
         let message = FromStore::try_from(&raw)?;
+        if !raw.store_addresses.is_empty() {
+            heard.stores.clone_from(&raw.store_addresses);
+        }
         drop(raw);
         commits.note_received(&message, Instant::now());
         let mut refused = None;
         match &message {
             FromStore::Welcome(welcome) => {
-                *welcomed_at = Some(Instant::now());
+                heard.welcomed_at = Some(Instant::now());
                 let (epoch, resumed) = (welcome.epoch, welcome.resumed);
                 tracing::info!(
                     event = "store_connected",

@@ -62,6 +62,7 @@ async fn keep_up(config: &SessionConfig, inbox: Inbox, state: watch::Sender<Sess
 
 /// Tells the search how a connection ended.
 fn judge(search: &mut Search, store: &str, talked: &ConnectionResult) {
+    search.learn(&talked.stores);
     if talked.served.is_some_and(|served| served >= SERVICE_MIN) {
         search.broke_after_service(store);
     }

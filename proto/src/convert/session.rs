@@ -384,7 +384,7 @@ impl From<&FromStore> for v1::StoreMessage {
                 store_message::Body::Traces(v1::Traces { traces: traces.iter().map(Into::into).collect() })
             }
         };
-        Self { body: Some(body) }
+        Self { body: Some(body), store_addresses: Vec::new() }
     }
 }
 

@@ -67,6 +67,7 @@ impl Peer {
             to_raft_id: self.target,
             from_raft_id: self.channels.inner.raft_id,
             from_name: self.channels.inner.name.clone(),
+            from_address: self.channels.inner.address.clone(),
             slowest_write_ms: self.channels.inner.stretch.slowest_ms(),
         }
     }

@@ -18,6 +18,7 @@ use super::config::{Connector, NodeAddress, NodeConfig};
 use super::fetches::Fetches;
 use super::metrics::NodeMetrics;
 use super::peers::Peers;
+use super::roster::Roster;
 use super::service::MAX_MESSAGE_BYTES;
 use super::stretch::Stretch;
 use super::types::Types;
@@ -43,11 +44,11 @@ pub(super) struct Shared {
     pub(super) cluster: String,
     pub(super) name: String,
     pub(super) raft_id: u64,
-    listed: Vec<NodeAddress>,
+    /// This node's address, as in its own list.
+    pub(super) address: String,
+    roster: Roster,
     connector: Connector,
     channels: Mutex<Channels>,
-    /// Addresses that nodes said are theirs, by name, where the list has others.
-    told: Mutex<BTreeMap<String, String>>,
     pub(super) stretch: Arc<Stretch>,
     pub(super) peers: Peers,
     pub(super) fetches: Arc<Fetches>,
@@ -65,10 +66,10 @@ impl NodeChannels {
                 cluster: config.cluster.clone(),
                 name: config.name.clone(),
                 raft_id,
-                listed: config.members.clone(),
+                address: config.own_address().map(|own| own.address.clone()).unwrap_or_default(),
+                roster: Roster::open(config),
                 connector,
                 channels: Mutex::default(),
-                told: Mutex::default(),
                 stretch,
                 peers: Peers::default(),
                 fetches: Arc::default(),
@@ -86,30 +87,37 @@ impl NodeChannels {
         self.inner.peers.failures()
     }
 
-    /// The present address of a node. What the node itself said last counts first, then this node's own list.
+    /// The nodes that this one knows.
+    pub(crate) fn roster(&self) -> &Roster {
+        &self.inner.roster
+    }
+
+    /// Writes the roster's file in the background, since the disk may hang.
+    pub(crate) fn save_roster(&self) {
+        let shared = Arc::clone(&self.inner);
+        tokio::task::spawn_blocking(move || {
+            if let Err(error) = shared.roster.save() {
+                tracing::warn!(event = "members_not_saved", %error, "members.json in the data folder cannot be written");
+            }
+        });
+    }
+
+    /// The present address of a node.
     pub(crate) fn place(&self, node: &NodeAddress) -> NodeAddress {
-        let told = self.inner.told.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(address) = told.get(&node.name) {
-            return NodeAddress { name: node.name.clone(), address: address.clone() };
-        }
-        self.inner.listed.iter().find(|listed| listed.name == node.name).unwrap_or(node).clone()
+        self.inner.roster.place(node)
     }
 
     /// Takes the address that a node reports for itself. The node has moved if it listens there and not at the address
-    /// in this node's list, which is read only at start. A node behind NAT reports an address that is of no use here.
+    /// that this node knows. A node behind NAT reports an address that is of no use here.
     pub(crate) async fn is_at(&self, name: &str, address: &str) {
-        let other = self.inner.listed.iter().find(|listed| listed.name == name && listed.address != address);
-        let has_moved = match other {
-            Some(listed) => has_moved(&listed.address, address).await,
+        let has_moved = match self.roster().address_of(name).filter(|known| known != address) {
+            Some(known) => has_moved(&known, address).await,
             None => false,
         };
-        let mut told = self.inner.told.lock().unwrap_or_else(PoisonError::into_inner);
-        if !has_moved {
-            told.remove(name);
-        } else if told.insert(name.to_owned(), address.to_owned()).as_deref() != Some(address) {
+        if self.roster().found(name, has_moved.then_some(address)) && has_moved {
             tracing::info!(
                 event = "node_moved",
-                "{name} has moved to {address}: this node's own list still has its former address"
+                "{name} has moved to {address}: `leasehold admin nodes move` tells all nodes for good"
             );
         }
     }
@@ -132,9 +140,14 @@ impl NodeChannels {
         {
             return Ok(channel.clone());
         }
-        let channel = (self.inner.connector)(node).map_err(|error| Status::unavailable(error.to_string()))?;
+        let channel = self.connect(node)?;
         channels.insert(key, (node.clone(), channel.clone()));
         Ok(channel)
+    }
+
+    /// A new channel to exactly this address.
+    pub(super) fn connect(&self, node: &NodeAddress) -> Result<Channel, Status> {
+        (self.inner.connector)(node).map_err(|error| Status::unavailable(error.to_string()))
     }
 }
 

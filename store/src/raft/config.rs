@@ -66,7 +66,8 @@ pub enum OnDamage {
     /// Do not start; say what is wrong.
     #[default]
     Refuse,
-    /// Set the data aside in `damaged-N` and start blank: the node rejoins under a new Raft id.
+    /// Set the data aside in `damaged-N` and start blank: the node rejoins under a new Raft id. Only if the others have
+    /// a majority without it.
     Rejoin,
 }
 
@@ -105,8 +106,8 @@ pub struct NodeConfig {
     pub cluster: String,
     /// This node's name; one of `members`.
     pub name: String,
-    /// All store nodes, this one included. The first founds the cluster. Addresses here take precedence over those in
-    /// the membership, so that a node can move to another address.
+    /// The store nodes with which the cluster is founded, or through which it is found; this one included. The first
+    /// founds the cluster. Addresses here count before those in the membership, until the node moves.
     pub members: Vec<NodeAddress>,
     /// The data folder. No other node may use it.
     pub data_dir: PathBuf,
@@ -145,13 +146,13 @@ impl NodeConfig {
         self.members.iter().find(|member| member.name == self.name)
     }
 
-    /// The other members.
-    pub(crate) fn others(&self) -> impl Iterator<Item = &NodeAddress> {
-        self.members.iter().filter(|member| member.name != self.name)
+    /// Whether the list has this name.
+    pub(crate) fn lists(&self, name: &str) -> bool {
+        self.members.iter().any(|member| member.name == name)
     }
 
-    /// The configuration for openraft.
-    pub(crate) fn raft(&self) -> Result<openraft::Config, StartError> {
+    /// The configuration for openraft, in a cluster of so many nodes.
+    pub(crate) fn raft(&self, nodes: usize) -> Result<openraft::Config, StartError> {
         let millis = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
         openraft::Config {
             cluster_name: self.cluster.clone(),
@@ -163,8 +164,7 @@ impl NodeConfig {
             // nodes that hear it could never elect another leader together with those that do not. With up to three
             // nodes, a leader has a quorum as soon as it reaches one other node. So there it never has to fall silent,
             // and a short stall of its own does not cost it the leadership.
-            quorum_loss_probe_interval: (self.members.len() > 3)
-                .then(|| millis(self.timing.lease()).saturating_mul(2)),
+            quorum_loss_probe_interval: (nodes > 3).then(|| millis(self.timing.lease()).saturating_mul(2)),
             enable_pre_vote: Some(true),
             // The state copy is written later than the log, so a leader that restarts must be elected again.
             enable_leader_restore: Some(false),
@@ -196,7 +196,7 @@ mod tests {
         let silent = |nodes: usize| {
             let node = |n| NodeAddress { name: format!("s{n}"), address: format!("s{n}:7547") };
             let config = NodeConfig::new("home", "s0", (0..nodes).map(node).collect(), "d".into());
-            config.raft().unwrap().quorum_loss_probe_interval.is_some()
+            config.raft(nodes).unwrap().quorum_loss_probe_interval.is_some()
         };
         assert_eq!([1, 2, 3, 4, 5].map(silent), [false, false, false, true, true]);
     }

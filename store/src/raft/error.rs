@@ -21,6 +21,16 @@ pub enum StartError {
         "{0}; this node does not vote with such a log: start it with --rejoin, which sets the folder aside and fetches everything from the others"
     )]
     Damaged(#[from] LogDamage),
+    /// An administrator has removed this node.
+    #[error(
+        "this node was removed from the store, and does nothing any more: disable its service. To bring it back, start it with --rejoin, and run `leasehold admin nodes add`"
+    )]
+    Removed,
+    /// The data would be set aside, and the others may not be able to send it again.
+    #[error(
+        "--rejoin has changed nothing: no other store node leads with a majority, so this node's data may be needed. Start the other nodes first. If there are none, or they are lost, found the cluster anew from an export of this folder or from a backup (docs/operations/lost-quorum.md)"
+    )]
+    Needed,
     /// Another process of this node is running.
     #[error("a store node runs on the data folder {} already: if it is {name}, stop it first; else `data` in {name}'s configuration is wrong, and names another node's folder", path.display())]
     Running {

@@ -4,25 +4,28 @@
 //! waits. A node that votes asks them once, so that they learn where it is reached, and then only when it hears no
 //! leader. Does not know: what the leader does with a node that joins (`join`). Inputs: the listed members, and their
 //! answers. Outputs: a membership in which this node votes, or the reason to stop. Invariants: only the first listed
-//! node founds, and only when *all* others say that they are blank. So a node that lost its disk can never found a
-//! second cluster beside the first. A node whose disk was wiped never uses its old Raft id again: it joins as a new
-//! incarnation.
+//! node founds, and only when *all* others that it knows say that they are blank. A node that lists only itself first
+//! waits whether a leader calls it. So a node that lost its disk founds no second cluster beside the first. A node whose
+//! disk was wiped never uses its old Raft id again: it joins as a new incarnation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use leasehold_proto::v1;
 use leasehold_proto::v1::raft_join_answer::Outcome;
 use tonic::{Code, Status};
 
 use super::config::NodeAddress;
-use super::metrics;
+use super::error::StartError;
 use super::node::Inner;
+use super::probe::{Answers, ask_all};
 use super::replicated::Replicated;
+use super::{metrics, opening};
 
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a node that lists only itself waits for a call before it founds. A leader tries at least once a second.
+const CALLED_WITHIN: Duration = Duration::from_millis(1_400);
 const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
@@ -45,6 +48,14 @@ async fn find_cluster<R: Replicated>(inner: &Inner<R>) {
     let mut pause = FIRST_PAUSE;
     let mut said = String::new();
     let mut name_leads = 0;
+    // The cluster may have grown since this node's list was written.
+    let began = Instant::now();
+    while began.elapsed() < CALLED_WITHIN
+        && inner.channels.roster().others().is_empty()
+        && !metrics::now(&inner.raft).is_voter()
+    {
+        tokio::time::sleep(FIRST_PAUSE).await;
+    }
     // There is no time limit, on purpose: a node waits for its cluster as long as it takes.
     while !metrics::now(&inner.raft).is_voter() {
         let turn = turn(inner).await;
@@ -82,18 +93,22 @@ async fn find_cluster<R: Replicated>(inner: &Inner<R>) {
 /// anew.
 async fn keep_place<R: Replicated>(inner: &Inner<R>) {
     // The others may still have a former address of this node. They call it at the present one from now on.
-    ask_all(inner).await;
+    ask_all(&inner.channels).await;
     let mut turns = 0;
     while metrics::now(&inner.raft).is_voter() {
         tokio::time::sleep(LONGEST_PAUSE).await;
-        let is_lost = inner.leader_lost.load(Ordering::Relaxed) && {
-            let answers = ask_all(inner).await;
-            is_replaced(
-                &inner.config.name,
-                inner.raft_id,
-                answers.iter().filter_map(|(_, answer)| answer.as_ref().ok()),
-            )
+        let answers = if inner.leader_lost.load(Ordering::Relaxed) {
+            ask_all(&inner.channels).await
+        } else {
+            Vec::new()
         };
+        let heard = || answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
+        if let Some(leader) = heard().find_map(|answer| leader_without(&inner.config.name, answer))
+            && let Err(reason) = ask_to_join(inner, leader).await
+        {
+            return inner.stop.because(reason);
+        }
+        let is_lost = is_replaced(&inner.config.name, inner.raft_id, heard());
         turns = if is_lost { turns + 1 } else { 0 };
         if turns == REPLACED_TURNS {
             return inner.condemn(
@@ -103,17 +118,38 @@ async fn keep_place<R: Replicated>(inner: &Inner<R>) {
     }
 }
 
+/// The leader that a node names, if it says that this name was removed. Only the leader can confirm that.
+fn leader_without<'a>(name: &str, answer: &'a v1::RaftProbeAnswer) -> Option<&'a v1::RaftMember> {
+    let is_member = answer.membership.as_ref()?.members.iter().any(|member| member.name == name);
+    answer.leader.as_ref().filter(|_| !is_member && answer.removed.iter().any(|removed| removed == name))
+}
+
+/// Takes note of a call that was meant for an earlier incarnation of this node: the caller's cluster has its name.
+pub(super) fn called_in_vain<R: Replicated>(inner: &Inner<R>, call: &v1::RaftCall) {
+    let now = metrics::now(&inner.raft);
+    if !now.is_voter() {
+        inner.channels.roster().called_by(&call.from_name, &call.from_address);
+    } else if now.members.len() == 1 {
+        let caller = &call.from_name;
+        tracing::error!(
+            event = "second_cluster",
+            "this node has founded a cluster of its own, and {caller} calls it as a member of another: stop this node, empty its data folder, and list {caller} in its file. If this cluster is the right one, stop {caller}"
+        );
+    }
+}
+
 /// Whether most voters have a membership in which another incarnation has this node's place. Then it is committed, or
 /// will be.
 fn is_replaced<'a>(name: &str, raft_id: u64, answers: impl Iterator<Item = &'a v1::RaftProbeAnswer>) -> bool {
     let mut votes = 0;
     let mut needed = usize::MAX;
-    for membership in answers.filter_map(|answer| answer.membership.as_ref()) {
+    for answer in answers {
+        let Some(membership) = &answer.membership else { continue };
         let Some(voters) = membership.configs.last().map(|voters| &voters.raft_ids) else { continue };
         let is_listed = membership.members.iter().any(|member| member.raft_id == raft_id);
         let has_successor =
             membership.members.iter().any(|member| member.name == name && voters.contains(&member.raft_id));
-        if has_successor && !is_listed {
+        if has_successor && !is_listed && voters.contains(&answer.raft_id) {
             votes += 1;
             needed = needed.min(voters.len() / 2 + 1);
         }
@@ -128,10 +164,8 @@ enum Turn {
     NameLeads,
 }
 
-type Answers = Vec<(NodeAddress, Result<v1::RaftProbeAnswer, Status>)>;
-
 async fn turn<R: Replicated>(inner: &Inner<R>) -> Result<Turn, String> {
-    let answers = ask_all(inner).await;
+    let answers = ask_all(&inner.channels).await;
     let refused: Vec<String> = answers
         .iter()
         .filter_map(|(node, answer)| match answer {
@@ -145,7 +179,7 @@ async fn turn<R: Replicated>(inner: &Inner<R>) -> Result<Turn, String> {
     let accepted = answers.iter().filter(|(_, answer)| answer.is_ok()).count();
     if accepted == 0
         && let Some(first) = refused.first()
-        && refused.len() == inner.config.others().count()
+        && refused.len() == answers.len()
     {
         return Err(first.clone());
     }
@@ -159,21 +193,6 @@ async fn turn<R: Replicated>(inner: &Inner<R>) -> Result<Turn, String> {
         Some((node, answer)) => meet(inner, node, answer).await,
         None => found_or_wait(inner, &answers, &refused).await,
     }
-}
-
-async fn ask_all<R: Replicated>(inner: &Inner<R>) -> Answers {
-    let asked = inner.config.others().map(|node| async move {
-        let request = inner.probe_request();
-        let answer = async {
-            let mut client = inner.channels.client(node)?;
-            client.probe(request).await.map(tonic::Response::into_inner)
-        };
-        let answer = tokio::time::timeout(PROBE_TIMEOUT, answer)
-            .await
-            .unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer")));
-        (node.clone(), answer)
-    });
-    futures::future::join_all(asked).await
 }
 
 /// Handles the answer of a node that belongs to a formed cluster.
@@ -194,19 +213,21 @@ async fn meet<R: Replicated>(
              these are lost, found the cluster anew from what is left (docs/operations/lost-quorum.md)"
         )));
     };
-    let leader = NodeAddress { name: leader.name.clone(), address: leader.address.clone() };
     if leader.name == inner.config.name {
         // The leader cannot be asked: by this name, the node would reach itself.
         return Ok(Turn::NameLeads);
     }
-    let own = inner
-        .config
-        .own_address()
-        .cloned()
-        .unwrap_or_else(|| NodeAddress { name: inner.config.name.clone(), address: String::new() });
+    ask_to_join(inner, leader).await
+}
+
+/// Asks the leader for a place. The error is the reason why this node must stop.
+async fn ask_to_join<R: Replicated>(inner: &Inner<R>, leader: &v1::RaftMember) -> Result<Turn, String> {
+    let leader = NodeAddress { name: leader.name.clone(), address: leader.address.clone() };
+    let (name, address) = (inner.config.name.clone(), inner.channels.inner.address.clone());
     let request = v1::RaftJoinRequest {
         cluster: inner.config.cluster.clone(),
-        node: Some(v1::RaftMember { raft_id: inner.raft_id, name: own.name, address: own.address }),
+        node: Some(v1::RaftMember { raft_id: inner.raft_id, name, address }),
+        has_data: inner.raft.is_initialized().await.map_err(|error| error.to_string())?,
     };
     let answer = async {
         let mut client = inner.channels.client(&leader)?;
@@ -222,6 +243,10 @@ async fn meet<R: Replicated>(
         }
         Ok(Some(Outcome::Learning(_))) => Ok(Turn::Progress),
         Ok(Some(Outcome::Refused(reason))) => Err(format!("{leader} refuses this node: {reason}")),
+        Ok(Some(Outcome::Removed(_))) => {
+            inner.mark(opening::REMOVED);
+            Err(StartError::Removed.to_string())
+        }
         Ok(Some(Outcome::Retry(reason))) => Ok(Turn::Wait(format!("{leader}: {reason}"))),
         Ok(Some(Outcome::Redirect(_)) | None) => Ok(Turn::Wait(format!("{leader} is not the leader"))),
         Err(status) => Ok(Turn::Wait(format!("{leader}: {}", status.message()))),
@@ -246,10 +271,13 @@ async fn found_or_wait<R: Replicated>(
     for (node, answer) in answers {
         let Ok(answer) = answer else {
             let why = refused.first().cloned().unwrap_or_else(|| {
-                format!("{node} does not answer; a cluster is founded only when all listed nodes do")
+                format!("{node} does not answer; a cluster is founded only when all known nodes do")
             });
             return Ok(Turn::Wait(why));
         };
+        if !inner.config.lists(&node.name) {
+            continue;
+        }
         if answer.name != node.name {
             return Err(format!(
                 "at {} answers `{}`, not `{}`: correct the list of store nodes",

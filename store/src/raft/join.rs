@@ -1,58 +1,52 @@
 //! How the leader admits a new incarnation of a node.
 //!
-//! Owns: the rules of joining. The node's name must be listed, and no live node may have it. The node first becomes a
-//! learner. Once it has caught up, it becomes a voter in place of the earlier incarnations of its name. Does not know:
-//! how the joining node finds the leader (`formation`). Inputs: a node that asks again and again. Outputs: one step
-//! further each time, or the reason why not. Invariants: once a step says that the node has joined, its name has at
-//! most one voting incarnation. A step that fails, or is repeated after a change of leader, does no harm.
+//! Owns: the rules of joining without an administrator's call. The node's name must be a member's, or be listed and
+//! never have been removed. No live node may have it. The node first becomes a learner. Once it has caught up, it takes
+//! the place of the earlier incarnations of its name. Does not know: how the joining node finds the leader
+//! (`formation`). Inputs: a node that asks again and again. Outputs: one step further each time, or the reason why not.
+//! Invariants: once a step says that the node has joined, its name has at most one voting incarnation. A step that
+//! fails, or is repeated after a change of leader, does no harm.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use leasehold_proto::v1;
 use leasehold_proto::v1::raft_join_answer::Outcome;
-use openraft::ChangeMembers;
-use openraft::async_runtime::watch::WatchReceiver;
+use openraft::{ChangeMembers, ReadPolicy};
 
-use super::clock;
 use super::config::NodeAddress;
 use super::metrics::{self, NodeRole};
 use super::node::Inner;
 use super::replicated::Replicated;
+use super::{clock, probe, upkeep};
 
-/// A learner that lacks at most this many entries is made a voter.
-const CAUGHT_UP_ENTRIES: u64 = 100;
 /// The longest time that a change of membership may take. After that the node has to ask again.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// An incarnation that was heard within this time may be alive, even if it does not answer now.
 const RECENTLY: Duration = Duration::from_secs(2);
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Takes `node` one step further towards being a voter.
-pub(crate) async fn step<R: Replicated>(inner: &Inner<R>, node: &v1::RaftMember) -> Outcome {
-    if !inner.config.members.iter().any(|listed| listed.name == node.name) {
-        return Outcome::Refused(format!(
-            "`{}` is not among the store nodes that `{}` has listed: add it to the configuration of all store nodes, and restart them",
-            node.name, inner.config.name
-        ));
-    }
+pub(crate) async fn step<R: Replicated>(inner: &Inner<R>, node: &v1::RaftMember, has_data: bool) -> Outcome {
     if node.raft_id == 0 {
         return Outcome::Refused(format!("`{}` does not say which incarnation of it asks", node.name));
     }
-    let now = metrics::now(&inner.raft);
-    if now.role != NodeRole::Leader {
+    if metrics::now(&inner.raft).role != NodeRole::Leader {
         let (_, leader) = metrics::membership_and_leader(&inner.raft);
         return Outcome::Redirect(v1::RaftRedirect { leader });
     }
     let Ok(_one_at_a_time) = inner.joining.try_lock() else {
         return Outcome::Retry("another node is joining".into());
     };
-    {
-        let receiver = inner.raft.metrics();
-        let metrics = receiver.borrow_watched();
-        if metrics.membership_config != metrics.committed_membership_config {
-            return Outcome::Retry("a change of the membership is under way".into());
-        }
+    if !metrics::is_settled(&inner.raft) {
+        return Outcome::Retry("a change of the membership is under way".into());
+    }
+    upkeep::remember_members(inner);
+    // The members may have changed before the lock was taken.
+    let now = metrics::now(&inner.raft);
+    let was_removed = inner.channels.roster().removed().contains(&node.name);
+    let is_invited = inner.config.lists(&node.name) && !was_removed;
+    if !is_invited && now.members.iter().all(|member| member.node.name != node.name) {
+        return stranger(inner, node, was_removed, has_data).await;
     }
     let earlier: Vec<_> = now
         .members
@@ -81,55 +75,91 @@ pub(crate) async fn step<R: Replicated>(inner: &Inner<R>, node: &v1::RaftMember)
         return Outcome::Joined(v1::RaftJoined {});
     }
     let Some(known) = known else {
-        let member = NodeAddress { name: node.name.clone(), address: node.address.clone() };
+        let mut member = NodeAddress { name: node.name.clone(), address: node.address.clone() };
+        if !earlier.is_empty() {
+            // A new address in the membership counts before all lists, so it must be one that others can use.
+            inner.channels.is_at(&node.name, &node.address).await;
+            member = inner.channels.place(&member);
+        }
         tracing::info!(event = "node_joins", "{} joins: it fetches everything before it votes", node.name);
         let added = change(inner, ChangeMembers::AddNodes(BTreeMap::from([(node.raft_id, member)]))).await;
-        return added.unwrap_or_else(|| {
-            let entries_behind = now.last_log.map_or(0, |index| index.saturating_add(1));
-            Outcome::Learning(v1::RaftLearning { entries_behind })
-        });
+        let entries_behind = now.last_log.map_or(0, |index| index.saturating_add(1));
+        return added
+            .map_or_else(Outcome::Retry, |()| Outcome::Learning(v1::RaftLearning { entries_behind }));
     };
-    match known.lag_entries {
-        Some(lag) if lag <= CAUGHT_UP_ENTRIES => {}
-        lag => {
-            let entries_behind = lag.or(now.last_log).unwrap_or(0);
-            return Outcome::Learning(v1::RaftLearning { entries_behind });
-        }
-    }
     let ids = |voter: bool| -> BTreeSet<u64> {
         earlier.iter().filter(|member| member.voter == voter).map(|member| member.raft_id).collect()
     };
     let (old_voters, old_learners) = (ids(true), ids(false));
+    if !old_learners.is_empty()
+        && let Err(why) = change(inner, ChangeMembers::RemoveNodes(old_learners)).await
+    {
+        return Outcome::Retry(why);
+    }
+    if old_voters.is_empty() && !is_invited {
+        let name = &node.name;
+        return Outcome::Retry(format!(
+            "this node is a learner until `leasehold admin nodes promote {name}`"
+        ));
+    }
+    if !known.is_caught_up() {
+        let entries_behind = known.lag_entries.or(now.last_log).unwrap_or(0);
+        return Outcome::Learning(v1::RaftLearning { entries_behind });
+    }
     let place = if old_voters.is_empty() { "" } else { ", in the place of its earlier incarnation" };
     tracing::info!(event = "node_votes", "{} has everything, and votes from now on{place}", node.name);
-    let mut swap = vec![ChangeMembers::AddVoterIds(BTreeSet::from([node.raft_id]))];
-    if !old_voters.is_empty() {
-        swap.push(ChangeMembers::RemoveVoters(old_voters));
+    let swap = vec![
+        ChangeMembers::AddVoterIds(BTreeSet::from([node.raft_id])),
+        ChangeMembers::RemoveVoters(old_voters),
+    ];
+    if let Err(why) = change(inner, ChangeMembers::Batch(swap)).await {
+        return Outcome::Retry(why);
     }
-    if let Some(failed) = change(inner, ChangeMembers::Batch(swap)).await {
-        return failed;
-    }
-    if !old_learners.is_empty()
-        && let Some(failed) = change(inner, ChangeMembers::RemoveNodes(old_learners)).await
-    {
-        return failed;
-    }
+    inner.joined.send_replace(node.name.clone());
     Outcome::Joined(v1::RaftJoined {})
 }
 
-/// Changes the membership. `None` if the change was committed, otherwise the reason why not.
+/// The answer to a node that only an administrator can let in.
+async fn stranger<R: Replicated>(
+    inner: &Inner<R>,
+    node: &v1::RaftMember,
+    was_removed: bool,
+    has_data: bool,
+) -> Outcome {
+    if was_removed && has_data {
+        // The node gives its data up on this word. A leader that was deposed may not know that it was added again.
+        let confirmed = inner.raft.ensure_linearizable(ReadPolicy::ReadIndex);
+        return match tokio::time::timeout(CHANGE_TIMEOUT, confirmed).await {
+            Ok(Ok(_)) => Outcome::Removed(v1::RaftRemoved {}),
+            _ => Outcome::Retry("it hears no majority".into()),
+        };
+    }
+    let (name, address) = (&node.name, &node.address);
+    let what = if was_removed { "was removed from the store" } else { "is no member" };
+    Outcome::Retry(format!("`{name}` {what}, and waits for `leasehold admin nodes add {name} {address}`"))
+}
+
+/// Changes the membership. The error says why the change is not committed.
 pub(crate) async fn change<R: Replicated>(
     inner: &Inner<R>,
     changes: ChangeMembers<u64, NodeAddress>,
-) -> Option<Outcome> {
+) -> Result<(), String> {
     match tokio::time::timeout(CHANGE_TIMEOUT, inner.raft.change_membership(changes, false)).await {
-        Ok(Ok(_)) => None,
+        Ok(Ok(answer)) => {
+            // The metrics follow a moment later, and the next step reads them.
+            let mut shown = inner.metrics.clone();
+            let index = Some(answer.log_id.index);
+            let is_shown = async { shown.wait_for(|now| now.applied >= index).await.is_ok() };
+            let _ = tokio::time::timeout(CHANGE_TIMEOUT, is_shown).await;
+            upkeep::remember_members(inner);
+            Ok(())
+        }
         // openraft's own message names nodes by number only.
         Ok(Err(error)) => {
             tracing::debug!(%error, "the membership is not changed");
-            Some(Outcome::Retry("the store nodes cannot agree on a new member at the moment".into()))
+            Err("the store nodes cannot agree on a change of the members at the moment".into())
         }
-        Err(_) => Some(Outcome::Retry("the change of the membership is not committed yet".into())),
+        Err(_) => Err("the change of the membership is not committed yet".into()),
     }
 }
 
@@ -149,14 +179,9 @@ async fn alive<R: Replicated>(
     if raft_id == inner.raft_id {
         return Alive::Yes;
     }
-    let request = inner.probe_request();
-    let answer = async {
-        let mut client = inner.channels.client(node)?;
-        client.probe(request).await
-    };
-    match tokio::time::timeout(PROBE_TIMEOUT, answer).await {
-        Ok(Ok(answer)) if answer.get_ref().raft_id == raft_id => Alive::Yes,
-        Ok(Ok(_)) => Alive::No,
+    match probe::ask(&inner.channels, node).await {
+        Ok(answer) if answer.raft_id == raft_id => Alive::Yes,
+        Ok(_) => Alive::No,
         _ if heard_ago.is_some_and(|ago| ago < clock::real(RECENTLY)) => Alive::Perhaps,
         _ => Alive::No,
     }

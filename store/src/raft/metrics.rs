@@ -58,7 +58,17 @@ pub struct MemberMetrics {
 /// heartbeats are rarer there.
 const THERE_WITHIN: Duration = Duration::from_secs(2);
 
+/// A member that lacks at most this many entries has caught up.
+const CAUGHT_UP_ENTRIES: u64 = 100;
+
 impl MemberMetrics {
+    /// Only on the leader: whether this member answers, and has nearly all of the log.
+    pub(crate) fn is_caught_up(&self) -> bool {
+        self.is_heard()
+            && self.matched.is_some()
+            && self.lag_entries.is_some_and(|lag| lag <= CAUGHT_UP_ENTRIES)
+    }
+
     /// Only on the leader: whether this member answers.
     #[must_use]
     pub fn is_heard(&self) -> bool {
@@ -119,6 +129,13 @@ impl NodeMetrics {
         heard * 2 > voters
     }
 
+    /// Whether this node leads, and hears no majority without the voter of this name.
+    pub(crate) fn needs(&self, name: &str) -> bool {
+        let (heard, voters) = self.answering();
+        let is_counted = self.members.iter().any(|m| m.voter && m.node.name == name && m.is_heard());
+        self.role == NodeRole::Leader && heard.saturating_sub(usize::from(is_counted)) * 2 <= voters
+    }
+
     fn of(raft: &RaftMetrics<Types>) -> Self {
         let membership = raft.membership_config.membership();
         let voters: Vec<u64> = membership.voter_ids().collect();
@@ -176,6 +193,14 @@ pub(crate) fn membership_and_leader<R: Replicated>(
     let leader =
         metrics.current_leader.and_then(|id| membership.get_node(&id).map(|node| codec::member_to(id, node)));
     (membership, leader)
+}
+
+/// Whether the membership is committed, and has one set of voters.
+pub(crate) fn is_settled<R: Replicated>(raft: &Raft<Types, ReplicatedStateMachine<R>>) -> bool {
+    let receiver = raft.metrics();
+    let metrics = receiver.borrow_watched();
+    metrics.membership_config == metrics.committed_membership_config
+        && metrics.membership_config.membership().get_joint_config().len() == 1
 }
 
 /// The metrics as of now.

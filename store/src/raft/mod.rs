@@ -9,6 +9,7 @@
 mod appends;
 mod apply;
 mod calls;
+mod changes;
 mod channels;
 mod clock;
 mod codec;
@@ -27,8 +28,10 @@ mod node;
 pub(crate) mod offline;
 mod opening;
 mod peers;
+mod probe;
 mod reach;
 mod replicated;
+mod roster;
 mod service;
 mod slots;
 mod snapshot;
@@ -42,6 +45,7 @@ mod upkeep;
 #[cfg(test)]
 mod suite;
 
+pub use changes::{Change, Unfinished};
 pub use config::{ConnectError, Connector, NodeAddress, NodeConfig, OnDamage, Timing, connector};
 pub use disk_speed::DiskFigures;
 pub use error::{ProposeError, ReadError, StartError};

@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::apply::ReplicatedStateMachine;
+use super::changes::{self, Change, Unfinished};
 use super::channels::NodeChannels;
 use super::config::{Connector, NodeAddress, NodeConfig};
 use super::copier::Copier;
@@ -29,6 +30,7 @@ use super::log::LogStore;
 use super::metrics::{self, NodeMetrics};
 use super::opening;
 use super::replicated::Replicated;
+use super::roster::Roster;
 use super::service::{MAX_MESSAGE_BYTES, RaftService};
 use super::slots::Slots;
 use super::stop::Stop;
@@ -59,33 +61,30 @@ pub(crate) struct Inner<R: Replicated> {
     pub(crate) leader_lost: AtomicBool,
     /// What this node tells the leader of itself.
     pub(crate) process: ArcSwap<v1::ProcessInfo>,
+    /// The name of the node that last joined by itself under this leader.
+    pub(crate) joined: watch::Sender<String>,
+    pub(crate) metrics: watch::Receiver<NodeMetrics>,
     holder: Arc<Mutex<R>>,
     log: LogStore,
     copier: Copier,
-    metrics: watch::Receiver<NodeMetrics>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
 }
 
 impl<R: Replicated> Inner<R> {
-    /// What this node says of itself when it asks another one how it stands.
-    pub(crate) fn probe_request(&self) -> v1::RaftProbeRequest {
-        v1::RaftProbeRequest {
-            cluster: self.config.cluster.clone(),
-            name: self.config.name.clone(),
-            raft_id: self.raft_id,
-            address: self.config.own_address().map(|own| own.address.clone()).unwrap_or_default(),
-        }
-    }
-
     /// Stops the node for good, because it must not vote with this data folder.
     pub(crate) fn condemn(&self, what: &str) {
-        if let Err(error) = self.folder.condemn(what) {
-            tracing::error!(event = "damage_not_marked", %error, "the data folder cannot be marked as damaged");
-        }
+        self.mark(what);
         self.stop.because(format!(
             "the log in {} is of no use: {what}; start this node with --rejoin, which sets the folder aside and fetches everything from the others",
             self.folder.root().display()
         ));
+    }
+
+    /// Marks the data folder, so that the node does not start with it again.
+    pub(crate) fn mark(&self, what: &str) {
+        if let Err(error) = self.folder.condemn(what) {
+            tracing::error!(event = "damage_not_marked", %error, "the data folder cannot be marked as damaged");
+        }
     }
 }
 
@@ -112,13 +111,9 @@ impl<R: Replicated> RaftNode<R> {
         connector: Connector,
         holder: Arc<Mutex<R>>,
     ) -> Result<Self, StartError> {
-        let raft_config = Arc::new(config.raft()?);
+        let raft_config = Arc::new(config.raft(Roster::open(&config).size())?);
         let (stop, disk_speed) = (Stop::new(), DiskSpeed::new());
-        let (opened, loaded, stopping, timed) =
-            (config.clone(), Arc::clone(&holder), stop.clone(), disk_speed.clone());
-        let disk = tokio::task::spawn_blocking(move || opening::open(&opened, &loaded, &stopping, &timed))
-            .await
-            .map_err(|error| StartError::Raft(error.to_string()))??;
+        let disk = opening::open(&config, &connector, &holder, &stop, &disk_speed).await?;
         let stretch = Arc::new(Stretch::new(config.timing));
         stretch.begin(&disk_speed);
         let channels = NodeChannels::new(&config, disk.raft_id, connector, Arc::clone(&stretch));
@@ -151,6 +146,7 @@ impl<R: Replicated> RaftNode<R> {
             leader_heard: AtomicBool::new(false),
             leader_lost: AtomicBool::new(false),
             process: ArcSwap::default(),
+            joined: watch::Sender::new(String::new()),
             holder,
             log: disk.log,
             copier: disk.copier,
@@ -321,6 +317,24 @@ impl<R: Replicated> RaftNode<R> {
             .ok_or_else(|| format!("no voter is called `{name}`"))?;
         let transferred = self.inner.raft.trigger().transfer_leader(target.raft_id).await;
         transferred.map_err(|error| self.reason(&error))
+    }
+
+    /// On the leader: takes a change of the members as far as it can go now. Returns whether that changed anything, or
+    /// would have in a dry run, and whether the change is complete.
+    pub async fn change_members(&self, change: &Change, dry_run: bool) -> (bool, Result<(), Unfinished>) {
+        changes::step(&self.inner, change, dry_run).await
+    }
+
+    /// On the leader: the name of the node that last joined by itself.
+    #[must_use]
+    pub fn joined(&self) -> watch::Receiver<String> {
+        self.inner.joined.subscribe()
+    }
+
+    /// The other store nodes that this one knows.
+    #[must_use]
+    pub fn others(&self) -> Vec<NodeAddress> {
+        self.inner.channels.roster().others()
     }
 
     /// Makes a snapshot now and lets the log be purged. This also happens by itself after a set number of entries.

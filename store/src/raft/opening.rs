@@ -10,16 +10,19 @@ use std::time::{Duration, Instant};
 
 use leasehold_proto::v1::RaftDiskIdentity;
 
+use super::channels::NodeChannels;
 use super::codec::StateMark;
-use super::config::{NodeConfig, OnDamage};
+use super::config::{Connector, NodeConfig, OnDamage};
 use super::copier::{self, Copier};
 use super::disk_speed::DiskSpeed;
 use super::error::StartError;
 use super::log::{Flushed, LogStore, OpenLogError};
 use super::log_check::{self, LogDamage};
+use super::probe;
 use super::replicated::Replicated;
 use super::snapshot::{self, LoadError};
 use super::stop::Stop;
+use super::stretch::Stretch;
 use crate::rocks::{self, DataFolder, DiskError, LogDb, StateDb};
 
 /// How long an earlier process of this node may take to end after it was killed. It may have much memory to release.
@@ -28,6 +31,14 @@ const PREDECESSOR_POLL: Duration = Duration::from_millis(100);
 /// How many writes measure the disk at the start. The measurement takes no longer than `MEASURED_FOR`.
 const MEASURED_WRITES: u32 = 5;
 const MEASURED_FOR: Duration = Duration::from_secs(1);
+
+/// How long the other nodes may take to elect a leader, before data is set aside.
+const LEADER_COMES: Duration = Duration::from_secs(10);
+/// Raft ids have 53 bits, since jq and JavaScript round larger numbers. Those of the first release have 64.
+const RAFT_ID_BITS: u32 = 53;
+
+/// Why the data folder of a node that was removed is marked as useless.
+pub(crate) const REMOVED: &str = "this node was removed from the store";
 
 /// Everything that is open of a data folder.
 pub(crate) struct OpenedFolder {
@@ -38,22 +49,55 @@ pub(crate) struct OpenedFolder {
     pub(crate) mark: StateMark,
 }
 
-/// Opens the data folder. If it is damaged and the configuration says so, its data is first set aside. Blocks.
-pub(crate) fn open<R: Replicated>(
+/// Opens the data folder. If it is of no use and the configuration says so, its data is first set aside.
+pub(crate) async fn open<R: Replicated>(
     config: &NodeConfig,
-    holder: &Mutex<R>,
+    connector: &Connector,
+    holder: &Arc<Mutex<R>>,
     stop: &Stop,
     disk_speed: &DiskSpeed,
 ) -> Result<OpenedFolder, StartError> {
-    match open_once(config, holder, stop, disk_speed) {
-        Err(damage @ (StartError::Damaged(_) | StartError::Restore(_)))
+    let open = |damage: Option<StartError>| {
+        let (config, holder, stop, disk_speed) =
+            (config.clone(), Arc::clone(holder), stop.clone(), disk_speed.clone());
+        let opening = tokio::task::spawn_blocking(move || {
+            if let Some(damage) = damage {
+                let aside = rocks::set_aside(&config.data_dir)?;
+                tracing::error!(event = "damage_set_aside", %damage, aside = %aside.display(), "damaged data is set aside; the node rejoins blank");
+            }
+            open_once(&config, &holder, &stop, &disk_speed)
+        });
+        async { opening.await.map_err(|error| StartError::Raft(error.to_string()))? }
+    };
+    match open(None).await {
+        Err(damage @ (StartError::Damaged(_) | StartError::Restore(_) | StartError::Removed))
             if config.on_damage == OnDamage::Rejoin =>
         {
-            let aside = rocks::set_aside(&config.data_dir)?;
-            tracing::error!(event = "damage_set_aside", %damage, aside = %aside.display(), "damaged data is set aside; the node rejoins blank");
-            open_once(config, holder, stop, disk_speed)
+            need_others(config, connector).await?;
+            open(Some(damage)).await
         }
         result => result,
+    }
+}
+
+/// Makes sure that another node leads, with a majority in which this one has no part. Then it has all that was committed.
+async fn need_others(config: &NodeConfig, connector: &Connector) -> Result<(), StartError> {
+    let stretch = Arc::new(Stretch::new(config.timing));
+    let channels = NodeChannels::new(config, 0, Arc::clone(connector), stretch);
+    let began = Instant::now();
+    loop {
+        let answers = probe::ask_all(&channels).await;
+        let leads = answers.iter().filter_map(|(_, answer)| answer.as_ref().ok()).any(|answer| {
+            answer.leader.as_ref().is_some_and(|leader| leader.raft_id == answer.raft_id)
+                && !answer.needs_caller
+        });
+        if leads {
+            return Ok(());
+        }
+        if answers.is_empty() || began.elapsed() > LEADER_COMES {
+            return Err(StartError::Needed);
+        }
+        tokio::time::sleep(PREDECESSOR_POLL).await;
     }
 }
 
@@ -97,6 +141,9 @@ fn open_once<R: Replicated>(
     let folder = Arc::new(DataFolder::open(&config.data_dir).map_err(damage)?);
     let db = Arc::new(patiently(PREDECESSOR_GOES, config, || LogDb::open(&folder.log(), &config.limits))?);
     if let Some(what) = folder.condemned() {
+        if what == REMOVED {
+            return Err(StartError::Removed);
+        }
         return Err(LogDamage { path: folder.log(), what }.into());
     }
     folder.clean().map_err(damage)?;
@@ -171,7 +218,7 @@ fn identify(db: &LogDb, config: &NodeConfig) -> Result<u64, StartError> {
     }
     let random = getrandom::u64().map_err(|error| StartError::Random(error.to_string()))?;
     // Zero is no Raft id.
-    let raft_id = random.max(1);
+    let raft_id = (random >> (u64::BITS - RAFT_ID_BITS)).max(1);
     db.claim(&RaftDiskIdentity { cluster: config.cluster.clone(), name: config.name.clone(), raft_id })?;
     Ok(raft_id)
 }

@@ -29,7 +29,7 @@ use super::replicated::Replicated;
 use super::slots::{Slot, StreamKind};
 use super::snapshot::{Received, SnapshotData};
 use super::types::{LogId, Types};
-use super::{join, metrics, transfer};
+use super::{formation, join, metrics, transfer};
 
 /// The largest message between store nodes, in bytes.
 pub const MAX_MESSAGE_BYTES: usize = 64 << 20;
@@ -74,13 +74,14 @@ impl<R: Replicated> Gate<R> {
         self.sender(&call.cluster, &call.from_name)?;
         let name = &self.inner.config.name;
         if call.to_raft_id != self.inner.raft_id {
+            formation::called_in_vain(&self.inner, call);
             return Err(Status::failed_precondition(format!(
                 "`{name}` has another data folder than before: the call is for its earlier incarnation"
             )));
         }
         if !self.takes_part(&call.from_name) {
             return Err(Status::permission_denied(format!(
-                "`{}` is neither on the list of store nodes that `{name}` has nor a member: add it to the configuration of all store nodes, or stop it",
+                "`{}` is neither on the list of store nodes that `{name}` has nor a member: if it is one, list it in the file of `{name}`; otherwise stop it",
                 call.from_name
             )));
         }
@@ -91,7 +92,7 @@ impl<R: Replicated> Gate<R> {
     /// Whether a node is listed or a member. Either is enough: this node may not have been told yet of a member that is
     /// being added, and a node that was taken off the list votes until it is no longer a member.
     fn takes_part(&self, name: &str) -> bool {
-        self.inner.config.members.iter().any(|listed| listed.name == name)
+        self.inner.channels.roster().vouches_for(name)
             || metrics::membership_and_leader(&self.inner.raft).0.nodes().any(|(_, node)| node.name == name)
     }
 
@@ -340,6 +341,9 @@ impl<R: Replicated> RaftApi for RaftService<R> {
         gate.sender(&message.cluster, &message.name)?;
         let initialized = self.inner.raft.is_initialized().await.map_err(stopped)?;
         let (membership, leader) = metrics::membership_and_leader(&self.inner.raft);
+        if !initialized {
+            self.inner.channels.roster().called_by(&message.name, &message.address);
+        }
         // Another process may have the name of a member.
         if membership.get_node(&message.raft_id).is_some_and(|member| member.name == message.name) {
             let (channels, name, address) =
@@ -354,6 +358,9 @@ impl<R: Replicated> RaftApi for RaftService<R> {
             blank: !initialized,
             membership: Some(codec::membership_to(&membership)),
             leader,
+            address: self.inner.channels.inner.address.clone(),
+            removed: self.inner.channels.roster().removed().into_iter().collect(),
+            needs_caller: metrics::now(&self.inner.raft).needs(&message.name),
         }))
     }
 
@@ -365,7 +372,7 @@ impl<R: Replicated> RaftApi for RaftService<R> {
         let message = request.into_inner();
         let node = message.node.ok_or_else(|| Status::invalid_argument("the message names no node"))?;
         gate.sender(&message.cluster, &node.name)?;
-        let outcome = join::step(&self.inner, &node).await;
+        let outcome = join::step(&self.inner, &node, message.has_data).await;
         Ok(Response::new(v1::RaftJoinAnswer { outcome: Some(outcome) }))
     }
 }

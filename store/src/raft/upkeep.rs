@@ -1,8 +1,9 @@
 //! What a leader does by itself.
 //!
 //! Owns: giving up the leadership when this node's disk hangs, completing a change of members that an earlier leader
-//! left unfinished, and logging which nodes do not answer. Does not know: how a node joins (`join`). Inputs: Raft's
-//! metrics, the disk's speed. Outputs: changes of the membership, a transfer of the leadership, log lines.
+//! left unfinished, and logging which nodes do not answer. On every node: keeping the roster current. Does not know: how
+//! a node joins (`join`). Inputs: Raft's metrics, the disk's speed. Outputs: changes of the membership, a transfer of
+//! the leadership, log lines.
 //! Invariants: there is one change of members at a time (also with `join`). The next leader may repeat each step.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +43,7 @@ pub(crate) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
         let hangs = inner.disk_speed.judge();
         tell_of_disk(&inner, &mut hung_since, hangs);
         inner.stretch.adapt(&inner.disk_speed);
+        remember_members(&inner);
         // This must be Raft's own view. The metrics shown for a node whose disk hangs say that it does not lead.
         let now = metrics::now(&inner.raft);
         if now.role != NodeRole::Leader {
@@ -66,6 +68,22 @@ pub(crate) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
         reach.look(Instant::now(), &now, &inner.channels);
         let left = left_behind.look(Instant::now(), &now);
         settle_members(&inner, &now, left).await;
+    }
+}
+
+/// Gives the committed membership to the roster, once this node has a place in it.
+pub(super) fn remember_members<R: Replicated>(inner: &Inner<R>) {
+    let stored = inner.raft.metrics().borrow_watched().committed_membership_config.clone();
+    let membership = stored.membership();
+    let Some(id) = stored.log_id().as_ref().filter(|_| membership.get_node(&inner.raft_id).is_some()) else {
+        return;
+    };
+    // Of two incarnations of a name, the one that votes counts, and then the one that will.
+    let voters = membership.get_joint_config().iter().flatten().filter_map(|id| membership.get_node(id));
+    let nodes = membership.nodes().map(|(_, node)| node).chain(voters);
+    let members = nodes.map(|node| (node.name.clone(), node.address.clone())).collect();
+    if inner.channels.roster().follow(inner.raft_id, id.index, members) {
+        inner.channels.save_roster();
     }
 }
 

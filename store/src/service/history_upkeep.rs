@@ -10,9 +10,10 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use super::clock;
+use super::replica::Replica;
 use crate::history::History;
 use crate::history::spans::{span, without};
-use crate::raft::{Connector, MAX_MESSAGE_BYTES, NodeAddress};
+use crate::raft::{Connector, MAX_MESSAGE_BYTES, NodeAddress, RaftNode};
 
 /// The time between two looks for new gaps, and for lines that wait.
 const LOOK_EACH: Duration = Duration::from_secs(1);
@@ -24,7 +25,7 @@ const PIECE_PAUSE: Duration = Duration::from_millis(20);
 const DROP_EACH: Duration = Duration::from_secs(600);
 
 /// Fills the history's gaps from the other nodes, for as long as the node runs.
-pub(super) async fn fill_gaps(history: Arc<History>, others: Vec<NodeAddress>, connector: Connector) {
+pub(super) async fn fill_gaps(history: Arc<History>, own: RaftNode<Replica>, connector: Connector) {
     let mut asked: Option<(Vec<u64>, Instant)> = None;
     loop {
         sleep(LOOK_EACH).await;
@@ -34,7 +35,7 @@ pub(super) async fn fill_gaps(history: Arc<History>, others: Vec<NodeAddress>, c
             continue;
         }
         asked = Some((ends(), Instant::now()));
-        for node in &others {
+        for node in &own.others() {
             for gap in history.wanted(clock::unix_ms()) {
                 if let Err(error) = fetch(&history, node, &connector, gap).await {
                     tracing::debug!(node = node.name, %error, "no history was fetched");

@@ -19,6 +19,7 @@ mod history_upkeep;
 mod journal;
 mod leader;
 mod leases;
+mod members;
 mod node;
 mod outbound;
 mod relationship_states;

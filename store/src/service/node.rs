@@ -17,6 +17,7 @@ use super::figures::{self, Looker, StoreFigures, Surroundings};
 use super::history_upkeep;
 use super::leader::Leader;
 use super::leases::LeasesService;
+use super::members::{self, MembersService};
 use super::replica::{Replica, SharedReplica, lock};
 use super::session::{MESSAGE_BYTES_MAX, SessionService};
 use crate::history::{History, HistoryConfig, HistoryError};
@@ -31,6 +32,7 @@ use leasehold_proto::v1::ProcessInfo;
 use leasehold_proto::v1::admin_server::AdminServer;
 use leasehold_proto::v1::frontend_session_server::FrontendSessionServer;
 use leasehold_proto::v1::leases_server::LeasesServer;
+use leasehold_proto::v1::members_server::MembersServer;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use std::fmt;
 use std::io;
@@ -126,7 +128,7 @@ impl StoreProcess {
         let leader = Leader::new(node.clone(), &config, wake, waiting, sender);
         let updater = Updater::new(node.clone(), commands.clone(), config.dns_keys.clone());
         let leases = LeasesService::new(node.clone());
-        let admin = AdminService {
+        let admin = Arc::new(AdminService {
             node: node.clone(),
             replica: Arc::clone(&replica),
             commands,
@@ -134,7 +136,7 @@ impl StoreProcess {
             cluster: config.cluster.clone(),
             history_reads: Arc::new(Semaphore::new(DISK_READERS)),
             backups: Arc::new(Semaphore::new(DISK_READERS)),
-        };
+        });
         let stop = CancellationToken::new();
         let (ended, stopped) = watch::channel(None);
         let (health, health_service) = tonic_health::server::health_reporter();
@@ -143,13 +145,14 @@ impl StoreProcess {
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
             .build_v1()
             .map_err(|error| StartError::Descriptors(error.to_string()))?;
-        let session = FrontendSessionServer::new(SessionService::new(Arc::clone(&replica)))
+        let session = FrontendSessionServer::new(SessionService::new(Arc::clone(&replica), node.metrics()))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MAX_MESSAGE_BYTES);
         let router = tls::server()
             .add_service(session)
+            .add_service(MembersServer::new(MembersService { admin: Arc::clone(&admin) }))
             .add_service(
-                AdminServer::new(admin)
+                AdminServer::from_arc(admin)
                     .max_decoding_message_size(MAX_MESSAGE_BYTES)
                     .max_encoding_message_size(MAX_MESSAGE_BYTES),
             )
@@ -165,14 +168,18 @@ impl StoreProcess {
         let mut tasks = vec![
             tokio::spawn(looker.run(seen)),
             tokio::spawn(leases.follow()),
+            tokio::spawn(members::note_joins(node.clone())),
             tokio::spawn(updater.run(leading.clone())),
             tokio::spawn(lead(leader, ended.clone())),
             tokio::spawn(report_health(health, leading.clone())),
             tokio::spawn(watch_failures(node.stopped(), broken, ended)),
         ];
         if let Some(history) = history {
-            let others = config.nodes.iter().filter(|node| node.name != config.name).cloned().collect();
-            tasks.push(tokio::spawn(history_upkeep::fill_gaps(Arc::clone(&history), others, connector)));
+            tasks.push(tokio::spawn(history_upkeep::fill_gaps(
+                Arc::clone(&history),
+                node.clone(),
+                connector,
+            )));
             tasks.push(tokio::spawn(history_upkeep::write_lines(Arc::clone(&history))));
             tasks.push(tokio::spawn(history_upkeep::drop_old_days(history)));
         }

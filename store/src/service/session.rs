@@ -11,7 +11,8 @@ use super::replica::{SharedReplica, lock};
 use super::under_way::{StreamPlace, UnderWay};
 use crate::hub::ConnectionId;
 use crate::machine::SessionView;
-use futures::Stream;
+use crate::raft::NodeMetrics;
+use futures::{Stream, StreamExt};
 use leasehold_proto::identity::{Caller, PeerInfo, Role, require_role};
 use leasehold_proto::session::{FromStore, Hello, PROTOCOL_VERSION, RefusalReason, Refused, ToStore};
 use leasehold_proto::v1;
@@ -22,6 +23,7 @@ use prost::Message;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
 
 /// The largest message of a frontend, in octets.
@@ -39,11 +41,12 @@ const OPENED_WITHIN: Duration = Duration::from_secs(600);
 pub(super) struct SessionService {
     replica: SharedReplica,
     under_way: Arc<UnderWay>,
+    metrics: watch::Receiver<NodeMetrics>,
 }
 
 impl SessionService {
-    pub(super) fn new(replica: SharedReplica) -> Self {
-        Self { replica, under_way: Arc::default() }
+    pub(super) fn new(replica: SharedReplica, metrics: watch::Receiver<NodeMetrics>) -> Self {
+        Self { replica, under_way: Arc::default(), metrics }
     }
 }
 
@@ -105,8 +108,28 @@ impl FrontendSession for SessionService {
                 Err(None) => {}
             }
         });
+        let (metrics, mut told) = (self.metrics.clone(), Vec::new());
+        let answers =
+            answers.map(move |answer| answer.map(|message| with_nodes(message, &metrics, &mut told)));
         Ok(Response::new(Box::pin(answers)))
     }
+}
+
+/// Adds the addresses of the store's nodes to the answer to a heartbeat, unless the frontend was told them.
+fn with_nodes(
+    mut message: v1::StoreMessage,
+    metrics: &watch::Receiver<NodeMetrics>,
+    told: &mut Vec<String>,
+) -> v1::StoreMessage {
+    if let Some(v1::store_message::Body::Heartbeat(_)) = message.body {
+        let now: Vec<String> =
+            metrics.borrow().members.iter().map(|member| member.node.address.clone()).collect();
+        if now != *told {
+            message.store_addresses.clone_from(&now);
+            *told = now;
+        }
+    }
+    message
 }
 
 /// Whether a frontend has lately opened so many sessions that it may open no other. The store remembers each session

@@ -204,7 +204,7 @@ async fn two_of_three_without_their_disks_wait_and_are_not_taken_for_strangers()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_name_in_use_and_a_wrong_cluster_and_an_unlisted_name_are_refused_with_the_reason() {
+async fn a_name_in_use_and_a_wrong_cluster_are_refused_with_the_reason() {
     let cluster = Cluster::start(&["a", "b", "c"]).await;
     cluster.propose(0).await;
     let spare = crate::support::addresses(&["x"])[0].address.clone();
@@ -228,13 +228,6 @@ async fn a_name_in_use_and_a_wrong_cluster_and_an_unlisted_name_are_refused_with
     assert!(reason.contains("belongs to cluster `berlin`"), "{reason}");
     wrong.stop().await;
 
-    members[2].name = "d".into();
-    let unlisted = start(config("d", &members, &cluster.folder.path().join("unlisted"))).await.unwrap();
-    let stopped = unlisted.node.stopped();
-    until("the unlisted node is refused", || stopped.borrow().is_some()).await;
-    let reason = stopped.borrow().clone().unwrap();
-    assert!(reason.contains("`d` is not among the store nodes"), "{reason}");
-    unlisted.stop().await;
     cluster.propose(1).await;
     cluster.converged(2).await;
     cluster.stop().await;

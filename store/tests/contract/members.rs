@@ -277,7 +277,7 @@ async fn until_connected(address: &str) -> RaftClient<Channel> {
 
 fn call(to_raft_id: u64, name: &str) -> v1::RaftCall {
     let cluster = "berlin".to_owned();
-    v1::RaftCall { cluster, to_raft_id, from_raft_id: 7, from_name: name.to_owned(), slowest_write_ms: 0 }
+    v1::RaftCall { cluster, to_raft_id, from_raft_id: 7, from_name: name.to_owned(), ..Default::default() }
 }
 
 /// A pre-vote request of an unknown candidate. It changes nothing on the node that answers.

@@ -68,7 +68,7 @@ async fn a_message_without_sense_ends_the_connection() {
     let mut store = FakeStore::start().await;
     let mut kept = keep_with(&[store.address.clone()]);
     let (_line, mut call) = open(&mut kept, &mut store, 1).await;
-    call.say_raw(v1::StoreMessage { body: None }).await;
+    call.say_raw(v1::StoreMessage::default()).await;
     assert!(kept.until_disconnected().await.is_empty());
     let problem = format!("{:?}", *kept.state.borrow());
     call.hear_the_end().await;

@@ -60,7 +60,7 @@ fn may_read<T>(request: &Request<T>) -> Result<(), Status> {
 }
 
 /// The caller's name, for the journal.
-fn operator(caller: &Caller) -> String {
+pub(super) fn operator(caller: &Caller) -> String {
     match caller.identity() {
         Some(identity) => format!("by {}", identity.name()),
         None => "by somebody on the store's own host".to_owned(),
@@ -90,7 +90,12 @@ impl AdminService {
         }
     }
 
-    async fn propose(&self, command: Command) -> Result<Outcome, Status> {
+    /// Makes sure that this node leads. Otherwise the error names the leader, or the nodes that are missing.
+    pub(super) async fn lead_to_change(&self) -> Result<(), Status> {
+        self.lead(words::no_quorum).await
+    }
+
+    pub(super) async fn propose(&self, command: Command) -> Result<Outcome, Status> {
         let (reply, outcome) = oneshot::channel();
         let sent = self.commands.send(AdminCommand { command, reply }).await;
         let stops = || words::stopped("it was asked to");

@@ -168,7 +168,10 @@ pub(super) fn is_reachable(metrics: &NodeMetrics, member: &MemberMetrics) -> boo
 }
 
 /// The store's nodes as this one sees them, by name.
-pub(super) fn store_nodes(metrics: &NodeMetrics, processes: &Processes) -> Vec<v1::StoreNodeInfo> {
+pub(in crate::service) fn store_nodes(
+    metrics: &NodeMetrics,
+    processes: &Processes,
+) -> Vec<v1::StoreNodeInfo> {
     let mut members: Vec<&MemberMetrics> = metrics.members.iter().collect();
     members.sort_by(|a, b| (&a.node.name, a.raft_id).cmp(&(&b.node.name, b.raft_id)));
     let info = members.into_iter().map(|member| {

@@ -1,0 +1,42 @@
+//! What the journal and the caller are told about a change of the members.
+
+use leasehold_proto::v1;
+
+use crate::raft::{Change, Unfinished};
+
+/// The subject and the words of the event for a step that has changed something.
+pub(super) fn event<'c>(change: &'c Change, result: &Result<(), Unfinished>) -> Option<(&'c str, String)> {
+    Some(match (change, result) {
+        (Change::Add(node), Ok(())) => {
+            (node.name.as_str(), format!("added as a learner at {}", node.address))
+        }
+        (Change::Promote(name), Ok(())) => (name.as_str(), "votes".to_owned()),
+        (Change::Remove(name), Ok(())) => (name.as_str(), "removed from the store".to_owned()),
+        (Change::Replace(name, node), Ok(())) => (name.as_str(), format!("replaced by {node}")),
+        (Change::Replace(name, node), Err(_)) => (name.as_str(), format!("is being replaced by {node}")),
+        (Change::Move(node), Ok(())) => (node.name.as_str(), format!("moved to {}", node.address)),
+        (Change::Lead(name), Ok(())) => (name.as_str(), "is asked to lead".to_owned()),
+        _ => return None,
+    })
+}
+
+/// What is weak about these members.
+pub(super) fn warnings(nodes: &[v1::StoreNodeInfo]) -> Vec<String> {
+    let (learners, voters): (Vec<_>, Vec<_>) = nodes.iter().partition(|node| node.role == "learner");
+    let mut warnings = Vec::new();
+    match voters.len() {
+        1 => warnings.push("the store has one voter, and stops when that fails: add two more".to_owned()),
+        2 => warnings.push("the store has two voters, and stops when either fails: add a third".to_owned()),
+        count if count % 2 == 0 => warnings.push(format!(
+            "{count} voters survive no more failures than {}: add one, or remove one",
+            count - 1
+        )),
+        _ => {}
+    }
+    let silent = voters.iter().filter(|node| !node.reachable);
+    warnings.extend(silent.map(|node| format!("{} does not answer", node.name)));
+    warnings.extend(learners.iter().map(|v1::StoreNodeInfo { name, .. }| {
+        format!("{name} is a learner, and counts for no majority: `leasehold admin nodes promote {name}` lets it vote")
+    }));
+    warnings
+}
