@@ -128,6 +128,8 @@ fn commands_end_by_sigpipe_and_nodes_go_on() {
         &["conflicts"],
         &["events"],
         &["nodes"],
+        &["nodes", "lead", "store-1"],
+        &["frontend", "add", "fe-a"],
         &["network", "show"],
         &["network", "history"],
         &["network", "apply", &network, "--dry-run"],

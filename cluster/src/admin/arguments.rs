@@ -70,7 +70,7 @@ pub(super) enum Action {
     Pools,
     /// Frontends and their sessions.
     Frontends,
-    /// Drains a frontend, or declares it down.
+    /// Adds, retires or drains a frontend, or declares it down.
     #[command(subcommand)]
     Frontend(FrontendAction),
     /// What reconciliation found: one address of two clients, two addresses of one binding.
@@ -89,8 +89,11 @@ pub(super) enum Action {
     Reconfigure(reconfigure::ReconfigureCommand),
     /// One client's messages, live: what came, what was decided, and why.
     Trace(trace::TraceArguments),
-    /// Store nodes.
-    Nodes,
+    /// Store nodes: list, add, promote, remove, replace, move, lead.
+    Nodes {
+        #[command(subcommand)]
+        action: Option<super::members::NodeAction>,
+    },
     /// The network configuration, and its earlier versions.
     #[command(subcommand)]
     Network(network::NetworkAction),
@@ -153,6 +156,22 @@ pub(super) enum LeaseAction {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum FrontendAction {
+    /// Name it in the network in force: under `auto` if there is that, else as the secondary wherever one is missing.
+    Add {
+        /// Its name, as in its certificate.
+        frontend: String,
+        /// As the secondary of this relationship instead; may be repeated.
+        #[arg(long, value_name = "NAME")]
+        relationship: Vec<String>,
+    },
+    /// Drain it, wait until it has handed everything back, and take it out of the network in force.
+    Retire {
+        /// Its name.
+        frontend: String,
+        /// Do not ask.
+        #[arg(long)]
+        yes: bool,
+    },
     /// Have it hand everything back and leave its clients to its partners; until `undrain`.
     Drain {
         /// Its name.

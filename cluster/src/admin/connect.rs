@@ -73,7 +73,7 @@ pub struct StoreAccess {
 }
 
 /// An address, and the connection to it.
-type Connected = (String, AdminClient<Channel>);
+type Connected = (String, Channel);
 
 impl StoreAccess {
     /// Access to the store whose nodes are at these addresses, at least one.
@@ -103,9 +103,19 @@ impl StoreAccess {
         ExpectedServer::any_store(cluster)
     }
 
-    fn client(&self, address: &str) -> Result<AdminClient<Channel>, String> {
-        let channel = channel(address, &self.security, self.expected()).map_err(|error| error.to_string())?;
-        Ok(AdminClient::new(channel).max_decoding_message_size(ANSWER_LEN_MAX))
+    fn client(&self, address: &str) -> Result<Channel, String> {
+        channel(address, &self.security, self.expected()).map_err(|error| error.to_string())
+    }
+
+    /// The given addresses.
+    pub(super) fn addresses(&self) -> &[String] {
+        &self.addresses
+    }
+
+    /// A copy that asks these nodes, too.
+    pub(super) fn with_more(&self, more: impl Iterator<Item = String>) -> Self {
+        let more = more.filter(|address| !self.addresses.contains(address));
+        Self::new(self.addresses.iter().cloned().chain(more).collect(), self.security.clone())
     }
 
     /// The given addresses that could not be reached so far, each with the reason.
@@ -147,6 +157,15 @@ impl StoreAccess {
     pub async fn call<T>(
         &self,
         ask: impl AsyncFn(AdminClient<Channel>) -> Result<Response<T>, Status>,
+    ) -> Result<T, AdminError> {
+        let admin = |channel| AdminClient::new(channel).max_decoding_message_size(ANSWER_LEN_MAX);
+        self.call_on(async |channel| ask(admin(channel)).await).await
+    }
+
+    /// As [`StoreAccess::call`], for any service of the store.
+    pub(super) async fn call_on<T>(
+        &self,
+        ask: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
     ) -> Result<T, AdminError> {
         // Each address, and which node named it as the leader's, if one did.
         let mut next: VecDeque<(String, Option<String>)> =

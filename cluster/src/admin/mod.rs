@@ -11,9 +11,11 @@ mod client;
 pub mod connect;
 mod history;
 mod hosts;
+mod members;
 mod names;
 mod network;
 mod overrides;
+mod patience;
 mod reconfigure;
 mod registrations;
 mod store_arguments;
@@ -163,7 +165,8 @@ async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Fai
             trace::run(command.output, access, arguments, &mut std::io::stdout()).await?;
             Ok(String::new())
         }
-        Action::Nodes => {
+        Action::Nodes { action: Some(action) } => members::act(command, access, action).await,
+        Action::Nodes { action: None } => {
             let request = v1::ListStoreNodesRequest { stale };
             let answer = access.call(async |mut store| store.list_store_nodes(request).await).await?;
             print(command, &answer.nodes, |nodes| table::nodes(nodes))
@@ -201,6 +204,12 @@ async fn change_frontend(
                 (false, false) => "was not draining",
             };
             (frontend, done, Vec::new())
+        }
+        FrontendAction::Add { frontend, relationship } => {
+            (frontend, network::frontends::add(access, frontend, relationship).await?, Vec::new())
+        }
+        FrontendAction::Retire { frontend, yes } => {
+            (frontend, network::frontends::retire(access, frontend, *yes).await?, Vec::new())
         }
         FrontendAction::Remove { frontend, .. } => {
             let request = v1::RemoveFrontendRequest { frontend: frontend.clone() };

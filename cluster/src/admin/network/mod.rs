@@ -5,6 +5,7 @@
 //! same as applying a file with its text.
 
 mod apply;
+pub(super) mod frontends;
 mod only;
 mod unserved;
 mod view;

@@ -1,0 +1,249 @@
+//! `leasehold admin nodes`: changes the store's members.
+//!
+//! The store takes a change one step further with each call, and every call is safe to repeat. So a command repeats its
+//! call until the change is complete, also through an election.
+
+use std::cell::Cell;
+
+use clap::Subcommand;
+use leasehold_proto::v1;
+use leasehold_proto::v1::members_client::MembersClient;
+use serde::Serialize;
+use tonic::transport::Channel;
+use tonic::{Response, Status};
+
+use super::connect::{AdminError, LEADER_METADATA, StoreAccess};
+use super::patience::{Waiting, confirm, through_elections};
+use super::{AdminCommand, print, table};
+use crate::config::peer_address;
+use crate::exit::Failure;
+use crate::output;
+
+#[derive(Debug, Subcommand)]
+pub(super) enum NodeAction {
+    /// Add a node that runs with an empty data folder. It is sent everything, and then it votes.
+    Add {
+        /// Its name, as in its certificate.
+        name: String,
+        /// Where the others reach it, as in its own file.
+        #[arg(value_parser = peer_address)]
+        address: String,
+        /// Do not let it vote before `promote`.
+        #[arg(long)]
+        learner: bool,
+    },
+    /// Let a learner vote, once it has caught up.
+    Promote {
+        /// Its name.
+        name: String,
+    },
+    /// Take a node out for good, whether it runs or not.
+    Remove {
+        /// Its name.
+        name: String,
+        /// Do not ask.
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Put a node that runs with an empty data folder in the place of one that is lost.
+    Replace {
+        /// The name of the node that is lost.
+        name: String,
+        /// Where the others reach the new node, as in its own file.
+        #[arg(value_parser = peer_address)]
+        address: String,
+        /// The name of the new node, if it has another one.
+        #[arg(long, value_name = "NAME")]
+        with: Option<String>,
+        /// Do not ask.
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Record the new address of a node that runs there already, with its data folder.
+    Move {
+        /// Its name.
+        name: String,
+        /// Its new address, as in its own file.
+        #[arg(value_parser = peer_address)]
+        address: String,
+    },
+    /// Hand the leadership to a node.
+    Lead {
+        /// Its name.
+        name: String,
+    },
+}
+
+/// The outcome of a change.
+#[derive(Debug, Serialize)]
+struct ChangeView {
+    node: String,
+    done: String,
+    /// False if all was so already.
+    changed: bool,
+    nodes: Vec<v1::StoreNodeInfo>,
+    warnings: Vec<String>,
+}
+
+pub(super) async fn act(
+    command: &AdminCommand,
+    given: &StoreAccess,
+    action: &NodeAction,
+) -> Result<String, Failure> {
+    // The nodes of the profile may be those that leave.
+    let request = v1::ListStoreNodesRequest { stale: true };
+    let before = given.call(async |mut store| store.list_store_nodes(request).await).await?.nodes;
+    let access = &given.with_more(before.iter().map(|node| node.address.clone()));
+    let (name, done, change) = match action {
+        NodeAction::Add { name, address, learner } => {
+            let request = v1::AddMemberRequest { name: name.clone(), address: address.clone() };
+            let mut change =
+                complete(access, async |mut store| store.add_member(request.clone()).await).await?;
+            if !learner {
+                let promoted = promote(access, name).await.map_err(|failure| Failure {
+                    message: format!("{failure}\n{name} stays a learner: repeat this command, or remove it"),
+                    ..failure
+                })?;
+                change = v1::MemberChange { changed: change.changed || promoted.changed, ..promoted };
+            }
+            let is_learner = change.nodes.iter().any(|node| node.name == *name && node.role == "learner");
+            (name, if is_learner { "is a learner" } else { "votes" }.to_owned(), change)
+        }
+        NodeAction::Promote { name } => (name, "votes".to_owned(), promote(access, name).await?),
+        NodeAction::Remove { name, yes } => {
+            let request = |dry_run| v1::RemoveMemberRequest { name: name.clone(), dry_run };
+            let plan = check(access, async |mut store| store.remove_member(request(true)).await).await?;
+            if plan.changed {
+                confirm(&removal(name, &plan.nodes), *yes)?;
+            }
+            let change =
+                complete(access, async |mut store| store.remove_member(request(false)).await).await?;
+            (name, "is removed".to_owned(), change)
+        }
+        NodeAction::Replace { name, address, with, yes } => {
+            let new_name = with.as_ref().unwrap_or(name);
+            let request = |dry_run| v1::ReplaceMemberRequest {
+                name: name.clone(),
+                new_name: new_name.clone(),
+                address: address.clone(),
+                dry_run,
+            };
+            if check(access, async |mut store| store.replace_member(request(true)).await).await?.changed {
+                let plan = format!(
+                    "{new_name} at {address} will be sent everything, and take the place of {name}. The old data folder of \
+                     {name} is of no use from then on."
+                );
+                confirm(&plan, *yes)?;
+            }
+            let change =
+                complete(access, async |mut store| store.replace_member(request(false)).await).await?;
+            (name, format!("is replaced by {new_name} at {address}"), change)
+        }
+        NodeAction::Move { name, address } => {
+            let request = v1::MoveMemberRequest { name: name.clone(), address: address.clone() };
+            let change = complete(access, async |mut store| store.move_member(request.clone()).await).await?;
+            (name, format!("is at {address}"), change)
+        }
+        NodeAction::Lead { name } => {
+            let request = v1::MoveLeadershipRequest { name: name.clone() };
+            let change =
+                complete(access, async |mut store| store.move_leadership(request.clone()).await).await?;
+            (name, "leads".to_owned(), change)
+        }
+    };
+    let v1::MemberChange { changed, nodes, mut warnings, .. } = change;
+    if !matches!(action, NodeAction::Lead { .. }) {
+        warnings.extend(unlisted(given.addresses(), &nodes));
+    }
+    for warning in &warnings {
+        output::tell(format_args!("warning: {warning}"));
+    }
+    let view = ChangeView { node: name.clone(), done, changed, nodes, warnings };
+    print(command, &view, |view| {
+        let already = if view.changed { "" } else { " already" };
+        format!("{} {}{already}\n{}", view.node, view.done, table::nodes(&view.nodes))
+    })
+}
+
+async fn promote(access: &StoreAccess, name: &str) -> Result<v1::MemberChange, Failure> {
+    let request = v1::PromoteMemberRequest { name: name.to_owned() };
+    complete(access, async |mut store| store.promote_member(request.clone()).await).await
+}
+
+type Answer = Result<Response<v1::MemberChange>, Status>;
+
+/// Repeats a call until its change is complete.
+async fn complete(
+    access: &StoreAccess,
+    ask: impl AsyncFn(MembersClient<Channel>) -> Answer,
+) -> Result<v1::MemberChange, Failure> {
+    let (waiting, mut changed) = (Waiting::begin(), false);
+    loop {
+        let change = call(access, &ask).await?;
+        changed |= change.changed;
+        if change.waits_for.is_empty() {
+            return Ok(v1::MemberChange { changed, ..change });
+        }
+        waiting.go_on(&change.waits_for).await?;
+    }
+}
+
+/// Repeats a dry run until it is known whether there is anything to change.
+async fn check(
+    access: &StoreAccess,
+    ask: impl AsyncFn(MembersClient<Channel>) -> Answer,
+) -> Result<v1::MemberChange, Failure> {
+    let waiting = Waiting::begin();
+    loop {
+        let plan = call(access, &ask).await?;
+        if plan.changed || plan.waits_for.is_empty() {
+            return Ok(plan);
+        }
+        waiting.go_on(&plan.waits_for).await?;
+    }
+}
+
+async fn call(
+    access: &StoreAccess,
+    ask: &impl AsyncFn(MembersClient<Channel>) -> Answer,
+) -> Result<v1::MemberChange, AdminError> {
+    through_elections(async || {
+        let names_leader = Cell::new(false);
+        let answer = access.call_on(async |channel| {
+            let answer = ask(MembersClient::new(channel)).await;
+            names_leader
+                .set(answer.as_ref().is_err_and(|status| status.metadata().contains_key(LEADER_METADATA)));
+            answer
+        });
+        match answer.await {
+            // Many nodes in a row have named a leader that is gone.
+            Err(AdminError::Refused { address, message }) if names_leader.get() => {
+                Err(AdminError::Unable { tried: vec![format!("  {address}: {message}")] })
+            }
+            answer => answer,
+        }
+    })
+    .await
+}
+
+/// What the removal of a node does.
+fn removal(name: &str, nodes: &[v1::StoreNodeInfo]) -> String {
+    let leads = nodes.iter().any(|node| node.name == name && node.role == "leader");
+    let first = if leads { "hand the leadership over, " } else { "" };
+    let voters: Vec<_> = nodes.iter().filter(|node| node.name != name && node.role != "learner").collect();
+    let spare = voters.iter().filter(|node| node.reachable).count().saturating_sub(voters.len() / 2 + 1);
+    let names: Vec<&str> = voters.iter().map(|node| node.name.as_str()).collect();
+    format!(
+        "{name} will {first}leave the store and stop. Its data folder is of no use from then on. These will vote: {}. {spare} \
+         more of them may fail.",
+        names.join(", ")
+    )
+}
+
+/// A reminder if the profile lacks members. Frontends' files are then likely to lack them, too.
+fn unlisted(given: &[String], nodes: &[v1::StoreNodeInfo]) -> Option<String> {
+    let all: Vec<&String> = nodes.iter().map(|node| &node.address).collect();
+    all.iter()
+        .any(|address| !given.contains(address))
+        .then(|| format!("write the members into the files of frontends and administrators: store = {all:?}"))
+}
