@@ -233,6 +233,8 @@ fn a_store_node_that_is_upgraded_first_can_lead_released_ones() {
     let refused = admin(&binary(), &profile, &apply);
     let said = String::from_utf8_lossy(&refused.stderr).into_owned();
     assert!(!refused.status.success() && said.contains("store-2, store-3"), "{said}");
+    let refused = admin(&binary(), &profile, &["nodes", "remove", "store-3"]);
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("upgrade or start store-2"), "{refused:?}");
     // Going back is possible until the last node is upgraded.
     exchange(&mut cluster, "store-1", &old);
     let history = ["network", "history"];

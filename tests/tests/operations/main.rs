@@ -4,6 +4,7 @@
 
 mod backup;
 mod certificates;
+mod growing;
 mod history;
 mod logs;
 mod monitoring;

@@ -1,0 +1,180 @@
+//! Store nodes and frontends are added, replaced, moved and removed by one command each, while clients renew.
+//!
+//! `LEASEHOLD_GROWING_RATE` sets the renewals a second.
+
+mod clients;
+mod site;
+
+use std::fs;
+use std::net::{Ipv6Addr, TcpListener};
+
+use site::Site;
+
+const REMOVED: &str = "this node was removed from the store";
+
+#[test]
+fn one_node_grows_to_three_and_five_shrinks_to_three_and_is_restarted_node_by_node() {
+    Site::single().under_load("1, 3, 5, 3 nodes and a rolling restart", |site| {
+        site.add("store-2");
+        site.add("store-3");
+        site.expect_members(&["store-1", "store-2", "store-3"]);
+        // The new nodes list only store-1, and must accept another leader.
+        site.ask(&["nodes", "lead", "store-3"]);
+        site.add("store-4");
+        site.add("store-5");
+        site.expect_members(&["store-1", "store-2", "store-3", "store-4", "store-5"]);
+
+        site.ask(&["nodes", "remove", "store-4"]);
+        // The leader leaves. It is the only node in the files of the frontend and the administrator.
+        site.ask(&["nodes", "lead", "store-1"]);
+        let removed = site.ask(&["nodes", "remove", "store-1"]);
+        assert!(removed["warnings"].to_string().contains(&site.address("store-5")), "{removed}");
+        let left = ["store-2", "store-3", "store-5"];
+        site.write_profile(&left);
+        for name in ["store-4", "store-1"] {
+            assert_eq!(site.wait_ended(name), Some(1));
+            site.wait_said(name, REMOVED);
+        }
+        for name in left {
+            site.restart(name);
+        }
+        site.expect_members(&left);
+        site.expect_event("store-5", "added as a learner");
+        site.expect_event("store-5", "votes");
+        site.expect_event("store-3", "is asked to lead");
+        site.expect_event("store-1", "removed from the store");
+    });
+}
+
+#[test]
+fn lost_nodes_are_replaced_under_the_same_or_another_name_and_a_node_moves() {
+    Site::of_three().under_load("replacing and moving", |site| {
+        // The file of store-1 lists only itself. With an empty disk it must not found a second cluster.
+        site.ask(&["nodes", "lead", "store-2"]);
+        site.kill("store-1");
+        fs::remove_dir_all(site.path("data")).unwrap();
+        site.start("store-1", &[]);
+        site.wait_said("store-1", "the store node is up");
+        site.write_profile(&["store-2", "store-3"]);
+        site.ask(&["nodes", "replace", "store-1", &site.address("store-1")]);
+        site.expect_members(&["store-1", "store-2", "store-3"]);
+
+        // The leader's machine is lost. Its successor has the same name and another address.
+        site.kill("store-2");
+        fs::remove_dir_all(site.path("store-2.data")).unwrap();
+        let address = site.write_store("store-2", &["store-3"]);
+        site.start("store-2", &[]);
+        site.wait_said("store-2", "the store node is up");
+        site.ask(&["nodes", "replace", "store-2", &address]);
+        site.expect_members(&["store-1", "store-2", "store-3"]);
+
+        let address = site.start_new("store-4", &["store-2"]);
+        let replace = ["nodes", "replace", "store-3", &address, "--with", "store-4"];
+        site.expect_refusal(&replace, 5, "store-3 answers");
+        site.write_profile(&["store-1", "store-2"]);
+        site.kill("store-3");
+        assert_eq!(site.ask(&replace)["changed"], true);
+        assert_eq!(site.ask(&replace)["changed"], false);
+        site.expect_event("store-3", "replaced by store-4");
+        site.start("store-3", &[]);
+
+        // store-4 has the old address of store-2 in its file.
+        site.kill("store-2");
+        let address = site.write_store("store-2", &["store-1"]);
+        site.start("store-2", &[]);
+        site.wait_said("store-2", "the store node is up");
+        assert_eq!(site.ask(&["nodes", "move", "store-2", &address])["changed"], true);
+        site.expect_event("store-2", &format!("moved to {address}"));
+        site.restart("store-4");
+        site.ask(&["nodes", "lead", "store-4"]);
+        assert_eq!(site.read(&["nodes"])[1]["address"], address.as_str());
+
+        assert_eq!(site.wait_ended("store-3"), Some(1), "it came back after all");
+        site.wait_said("store-3", REMOVED);
+        site.expect_members(&["store-1", "store-2", "store-4"]);
+    });
+}
+
+#[test]
+fn what_would_lose_the_majority_or_data_is_refused_and_leaves_nothing_half_done() {
+    let mut site = Site::single();
+    site.expect_refusal(&["nodes", "remove", "store-1"], 5, "store-1 is the only voter");
+    site.expect_refusal(&["nodes", "remove", "store-9"], 1, "there is no store node `store-9`");
+    site.expect_refusal(&["nodes", "add", "Store 2", &site.address("store-1")], 5, "node name");
+    let alone = site.write_store("alone", &[]);
+    site.start("alone", &[]);
+    let second = site.start_new("store-2", &["store-1"]);
+    let silent = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).unwrap();
+    for wrong in [&silent.local_addr().unwrap().to_string(), &site.address("store-1")] {
+        site.expect_refusal(&["nodes", "add", "store-2", wrong], 5, "store-1 does not reach store-2");
+    }
+    site.wait_said("alone", "the cluster is founded");
+    site.expect_refusal(&["nodes", "add", "alone", &alone], 5, "belongs to another cluster");
+    site.expect_members(&["store-1"]);
+
+    // Nobody could send the data of the only node again.
+    site.kill("alone");
+    fs::write(site.path("alone.data/log/CURRENT"), "damaged").unwrap();
+    site.start("alone", &["--rejoin"]);
+    assert_eq!(site.wait_ended("alone"), Some(1));
+    site.wait_said("alone", "--rejoin has changed nothing");
+    assert!(!site.path("alone.data/damaged-1").exists());
+
+    let learn = ["nodes", "add", "store-2", &second, "--learner"];
+    assert_eq!(site.ask(&learn)["changed"], true);
+    assert_eq!(site.ask(&learn)["changed"], false);
+    site.wait_said("store-2", "is a learner until");
+    site.expect_members(&["store-1", "store-2?"]);
+    site.expect_refusal(&["nodes", "remove", "store-1"], 5, "store-1 is the only voter");
+    site.expect_refusal(&["nodes", "lead", "store-2"], 5, "is a learner");
+    assert!(site.ask(&["nodes", "promote", "store-2"])["warnings"].to_string().contains("two voters"));
+
+    // store-3 lists store-2, and leads. That must not let store-2 in again once it is removed.
+    let third = site.start_new("store-3", &["store-1", "store-2"]);
+    site.ask(&["nodes", "add", "store-3", &third]);
+    site.ask(&["nodes", "lead", "store-3"]);
+    let asked = site.decline(&["nodes", "remove", "store-3"]);
+    assert!(asked.contains("store-3 will hand the leadership over") && asked.contains("[y/N]"), "{asked}");
+    site.kill("store-2");
+    site.expect_refusal(&["nodes", "remove", "store-1"], 5, "would lose its majority");
+    assert_eq!(site.ask(&["nodes", "remove", "store-2"])["changed"], true);
+    assert_eq!(site.ask(&["nodes", "remove", "store-2"])["changed"], false);
+    for _ in ["it learns of it", "it remembers"] {
+        site.start("store-2", &[]);
+        assert_eq!(site.wait_ended("store-2"), Some(1));
+        site.wait_said("store-2", REMOVED);
+    }
+    site.start("store-2", &["--rejoin"]);
+    site.wait_said("store-2", "was removed from the store, and waits for `leasehold admin nodes add");
+    site.expect_members(&["store-1", "store-3"]);
+    site.ask(&["nodes", "add", "store-2", &second]);
+    site.expect_members(&["store-1", "store-2", "store-3"]);
+}
+
+#[test]
+fn a_frontend_is_added_and_the_first_one_retired() {
+    Site::single().under_load("adding and retiring a frontend", |site| {
+        let retire = ["frontend", "retire", "fe-a"];
+        site.expect_refusal(&retire, 5, "fe-a is the only frontend of relationship main");
+        site.expect_refusal(&["frontend", "retire", "fe-x"], 5, "there is no frontend `fe-x`");
+        assert_eq!(site.ask(&["frontend", "add", "fe-b"])["done"], "added");
+        assert_eq!(site.ask(&["frontend", "add", "fe-b"])["done"], "was added already");
+        site.expect_refusal(
+            &["frontend", "add", "fe-c", "--relationship", "main"],
+            5,
+            "two frontends already",
+        );
+        site.expect_refusal(&retire, 5, "link lan would have no server");
+        assert_eq!(site.read(&["frontends"])[0]["draining"], false);
+
+        site.write_second_frontend();
+        site.start("fe-b", &[]);
+        site.wait_serving("fe-b");
+        assert_eq!(site.ask(&retire)["done"], "retired");
+        assert_eq!(site.ask(&retire)["done"], "was retired already");
+        let first = &site.read(&["frontends"])[0];
+        assert!(first["ranges_granted"] == 0 && first["ranges_closed"] == 0, "{first}");
+        site.kill("fe-a");
+        assert_eq!(site.ask(&["status"])["relationships"][0]["primary"], "fe-b");
+    });
+}
