@@ -43,6 +43,7 @@ if [ "${1:-}" = test ]; then
     need golang-go "command -v go"
     need protoc-gen-go "command -v protoc-gen-go"
     need protoc-gen-go-grpc "command -v protoc-gen-go-grpc"
+    need golang-github-golang-protobuf-1-5-dev "test -d /usr/share/gocode/src/google.golang.org/protobuf"
     need golang-google-grpc-dev "test -d /usr/share/gocode/src/google.golang.org/grpc"
 fi
 if [ "${1:-}" = moving ]; then

@@ -21,6 +21,7 @@ mod journal;
 mod leader;
 mod leases;
 mod news;
+mod members;
 mod node;
 mod outbound;
 mod relationship_states;

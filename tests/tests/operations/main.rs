@@ -5,6 +5,7 @@
 mod api;
 mod backup;
 mod certificates;
+mod growing;
 mod history;
 mod late_majority;
 mod logs;

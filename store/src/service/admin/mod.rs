@@ -94,7 +94,12 @@ impl AdminService {
         }
     }
 
-    async fn propose(&self, command: Command) -> Result<Outcome, Status> {
+    /// Makes sure that this node leads. Otherwise the error names the leader, or the nodes that are missing.
+    pub(super) async fn lead_to_change(&self) -> Result<(), Status> {
+        self.lead(words::no_quorum).await
+    }
+
+    pub(super) async fn propose(&self, command: Command) -> Result<Outcome, Status> {
         let (reply, outcome) = oneshot::channel();
         let sent = self.commands.send(AdminCommand { command, reply }).await;
         let stops = || words::stopped("it was asked to");
