@@ -30,6 +30,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .type_attribute(".leasehold.v1.TraceReport", "#[derive(Eq)]")
         // The `leasehold` command writes these as they are: into files, and as JSON.
         .type_attribute(".leasehold.v1.FrontendInfo", "#[derive(serde::Serialize)]")
+        .field_attribute(".leasehold.v1.FrontendInfo.activity", "#[serde(skip)]")
         .type_attribute(".leasehold.v1.StoreNodeInfo", "#[derive(serde::Serialize)]")
         .type_attribute(".leasehold.v1.Zone", "#[derive(serde::Serialize)]")
         .field_attribute(".leasehold.v1.Zone.key", "#[serde(skip_serializing_if = \"String::is_empty\")]")

@@ -1,7 +1,8 @@
 //! What a process tells the store's leader of itself: its version, and what needs a person.
 
+use crate::histogram::STEPS_US;
 use crate::tls::Security;
-use crate::v1::ProcessInfo;
+use crate::v1::{FrontendActivity, ProcessInfo};
 
 /// The version of this program.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -12,24 +13,34 @@ const FIRST_VERSION: &str = "0.1.0";
 const PROBLEMS_MAX: usize = 8;
 const PROBLEM_CHARS_MAX: usize = 500;
 const VERSION_CHARS_MAX: usize = 32;
+const POOL_CHARS_MAX: usize = 100;
 
 impl ProcessInfo {
     /// This process. The caller adds the problems that only it knows of.
     #[must_use]
     pub fn own(security: &Security) -> Self {
-        Self { version: VERSION.to_owned(), problems: security.expiry_warning().into_iter().collect() }
+        Self {
+            version: VERSION.to_owned(),
+            problems: security.expiry_warning().into_iter().collect(),
+            ..Self::default()
+        }
     }
 
     /// What another process said, cut to a bounded length. `None`: it says nothing, so it is of the first release.
     #[must_use]
     pub fn heard(said: Option<&Self>) -> Self {
         let Some(said) = said else {
-            return Self { version: FIRST_VERSION.to_owned(), problems: Vec::new() };
+            return Self { version: FIRST_VERSION.to_owned(), ..Self::default() };
         };
         let cut = |text: &str, max| text.chars().filter(|c| !c.is_control()).take(max).collect();
         Self {
             version: cut(&said.version, VERSION_CHARS_MAX),
             problems: said.problems.iter().take(PROBLEMS_MAX).map(|p| cut(p, PROBLEM_CHARS_MAX)).collect(),
+            activity: said.activity.as_ref().map(|told| FrontendActivity {
+                answer_times: told.answer_times.iter().copied().take(STEPS_US.len() + 1).collect(),
+                reserve_pool: cut(&told.reserve_pool, POOL_CHARS_MAX),
+                ..*told
+            }),
         }
     }
 }
@@ -46,8 +57,19 @@ mod tests {
 
     #[test]
     fn the_words_of_another_process_are_bounded_and_releases_are_ordered_by_number() {
-        let said = ProcessInfo { version: "1\n".repeat(99), problems: vec!["x".repeat(999); 99] };
+        let activity = FrontendActivity {
+            answer_times: vec![1; 99],
+            reserve_pool: "p".repeat(999),
+            ..Default::default()
+        };
+        let said = ProcessInfo {
+            version: "1\n".repeat(99),
+            problems: vec!["x".repeat(999); 99],
+            activity: Some(activity),
+        };
         let heard = ProcessInfo::heard(Some(&said));
+        let activity = heard.activity.unwrap();
+        assert_eq!((activity.answer_times.len(), activity.reserve_pool.len()), (16, 100));
         assert_eq!((heard.version, heard.problems), ("1".repeat(32), vec!["x".repeat(500); 8]));
         assert!(release_order(&ProcessInfo::heard(None).version) < release_order(VERSION));
         assert!(release_order("0.9.1") < release_order("0.10.0"));

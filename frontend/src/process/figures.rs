@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use leasehold_proto::histogram::Histogram;
 use leasehold_proto::time::LocalTime;
+use leasehold_proto::v1::FrontendActivity;
 
 use crate::engine::budget::SurvivalBudget;
 use crate::engine::leases::LeasesStatus;
@@ -37,6 +38,23 @@ pub struct FrontendFigures {
     pub takeovers: u64,
     /// How often the machine was paused, or its clock set.
     pub clock_jumps: u64,
+}
+
+impl FrontendFigures {
+    /// The few figures that heartbeats carry to the store, for `leasehold top`.
+    pub(super) fn activity(&self) -> FrontendActivity {
+        let pools = self.budget.pools.iter().filter(|pool| pool.slots_owned > 0);
+        let scarcest = pools.min_by_key(|pool| (pool.lasts(), pool.new_leases));
+        FrontendActivity {
+            at_ms: self.budget.as_of.as_nanos() / 1_000_000,
+            messages: self.counters.received.iter().sum(),
+            answers: self.counters.advertises + self.counters.replies,
+            answer_times: self.answer_times.counts.to_vec(),
+            reserve_pool: scarcest.map(|pool| pool.name.clone()).unwrap_or_default(),
+            reserve: scarcest.map_or(0, |pool| pool.new_leases),
+            reserve_lasts_ms: scarcest.and_then(|pool| pool.lasts().as_millis().try_into().ok()),
+        }
+    }
 }
 
 /// Knows the age of the oldest update that waits, from samples of the queue's end. So an update needs no time of its own.

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use leasehold_proto::session::{FromStore, ToStore};
 use leasehold_proto::time::LocalTime;
+use leasehold_proto::v1::FrontendActivity;
 use tokio::sync::{mpsc, watch};
 
 use super::config::FrontendInterface;
@@ -90,6 +91,8 @@ pub(super) struct Parts {
     pub(super) budget: watch::Sender<Published>,
     /// Receives the figures once a second.
     pub(super) figures: watch::Sender<Option<Arc<FrontendFigures>>>,
+    /// Receives a few of them, for heartbeats.
+    pub(super) activity: watch::Sender<Option<FrontendActivity>>,
     /// Held as long as anything may be sent (R6).
     pub(super) _host_lock: Option<HostLock>,
     /// Dropped with the handler. The receiver then knows that the packet thread has ended.
@@ -330,7 +333,7 @@ impl EngineHandler {
         self.parts.budget.send_replace(Some(Arc::clone(&budget)));
         let (engine, now) = (&self.parts.engine, budget.as_of);
         let status = engine.status(now);
-        self.parts.figures.send_replace(Some(Arc::new(FrontendFigures {
+        let figures = FrontendFigures {
             untold_for: self.untold_since.look(now, &status.leases),
             engine: status,
             counters: engine.counters().clone(),
@@ -340,7 +343,9 @@ impl EngineHandler {
             network_version: engine.network().map_or(0, |network| network.version),
             takeovers: self.reporter.takeovers,
             clock_jumps: self.clock_jumps,
-        })));
+        };
+        self.parts.activity.send_replace(Some(figures.activity()));
+        self.parts.figures.send_replace(Some(Arc::new(figures)));
     }
 
     /// Counts known leases for the survival budget, some at a time.

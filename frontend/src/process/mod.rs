@@ -111,6 +111,7 @@ impl FrontendProcess {
         let (alive, ended) = watch::channel(());
         let (budget, published) = watch::channel(None);
         let (figures, figures_read) = watch::channel(None);
+        let (activity, activity_read) = watch::channel(None);
         let (state, session) = watch::channel(SessionState::Searching { problem: None });
         let mut engine =
             Engine::new(Settings { frontend: config.frontend.clone(), hash_key, limits: Limits::default() });
@@ -127,6 +128,7 @@ impl FrontendProcess {
             session: session.clone(),
             budget,
             figures,
+            activity,
             _host_lock: host_lock,
             _alive: alive,
         });
@@ -152,8 +154,12 @@ impl FrontendProcess {
                 return Err(error.into());
             }
         };
-        let session_config =
-            SessionConfig { cluster: config.cluster, stores: config.stores, security: config.security };
+        let session_config = SessionConfig {
+            cluster: config.cluster,
+            stores: config.stores,
+            security: config.security,
+            activity: activity_read,
+        };
         runtime.spawn(keep_session_running(session_config, session_inbox, state));
         if let Some(listener) = status_listener {
             runtime.spawn(serve_status(listener, published));

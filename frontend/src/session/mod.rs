@@ -26,7 +26,9 @@ mod task;
 pub(crate) mod tests;
 
 use leasehold_proto::tls::Security;
+use leasehold_proto::v1::FrontendActivity;
 use leasehold_proto::words::Epoch;
+use tokio::sync::watch;
 
 pub use line::{FromSession, INBOX_MESSAGES_MAX, Inbox, LINE_MESSAGES_MAX, Line, LineError, inbox};
 pub use task::keep;
@@ -41,6 +43,8 @@ pub struct SessionConfig {
     pub stores: Vec<String>,
     /// How connections are protected.
     pub security: Security,
+    /// The latest counts of the packet thread, which heartbeats carry.
+    pub activity: watch::Receiver<Option<FrontendActivity>>,
 }
 
 /// The state of the session, for people.

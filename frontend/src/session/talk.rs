@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use leasehold_proto::convert::ConvertError;
 use leasehold_proto::session::{FromStore, RefusalReason, Refused, StoreEvent, ToStore};
-use leasehold_proto::tls::{ExpectedServer, Security, connector, endpoint};
+use leasehold_proto::tls::{ExpectedServer, connector, endpoint};
 use leasehold_proto::v1;
 use leasehold_proto::v1::frontend_session_client::FrontendSessionClient;
 use leasehold_proto::words::UpdateSeq;
@@ -37,7 +37,7 @@ const SILENCE_MAX: Duration = Duration::from_millis(1_500);
 /// but commits nothing, and another node may lead by now.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The time between two heartbeats that tell of the process: its version, and its certificate.
+/// The time between two heartbeats that tell of the process: its version, its certificate, and its activity.
 const PROCESS_TOLD_EACH: Duration = Duration::from_secs(1);
 
 /// The longest message accepted. Why so long: one log entry may concern all leases of many batches. The sender is
@@ -96,7 +96,7 @@ pub(super) async fn talk(
 ) -> ConnectionResult {
     let mut welcomed_at = None;
     let end = match open(config, store).await {
-        Ok(client) => converse(client, &config.security, store, inbox, state, &mut welcomed_at).await,
+        Ok(client) => converse(client, config, store, inbox, state, &mut welcomed_at).await,
         Err(end) => end,
     };
     ConnectionResult { served: welcomed_at.map(|at: Instant| at.elapsed()), end }
@@ -126,7 +126,7 @@ pub(super) async fn open(config: &SessionConfig, store: &str) -> Result<Client, 
 /// Runs the stream. Tells the packet thread of its beginning and its end.
 async fn converse(
     client: Client,
-    security: &Security,
+    config: &SessionConfig,
     store: &str,
     inbox: &Inbox,
     state: &watch::Sender<SessionState>,
@@ -137,7 +137,7 @@ async fn converse(
     if let Err(gone) = inbox.put(FromSession::Connected(line)).await {
         return gone.into();
     }
-    let end = match exchange(client, security, line_end, store, inbox, state, welcomed_at).await {
+    let end = match exchange(client, config, line_end, store, inbox, state, welcomed_at).await {
         Ok(never) => match never {},
         Err(end) => end,
     };
@@ -149,7 +149,7 @@ async fn converse(
 
 async fn exchange(
     mut client: Client,
-    security: &Security,
+    config: &SessionConfig,
     line_end: LineEnd,
     store: &str,
     inbox: &Inbox,
@@ -163,7 +163,8 @@ async fn exchange(
     // half has ended. So it must end with this function; otherwise the store would still see a caller that is long
     // gone.
     let (_talking, silenced) = oneshot::channel::<()>();
-    let (security, mut process_due) = (security.clone(), Instant::now());
+    let (security, activity, mut process_due) =
+        (config.security.clone(), config.activity.clone(), Instant::now());
     let outgoing = ReceiverStream::new(queue).take_until(silenced).map(move |message| {
         noted.note_sent(&message, Instant::now());
         let mut raw = v1::FrontendMessage::from(&message);
@@ -171,7 +172,8 @@ async fn exchange(
             && Instant::now() >= process_due
         {
             process_due = Instant::now() + PROCESS_TOLD_EACH;
-            heartbeat.process = Some(v1::ProcessInfo::own(&security));
+            let activity = activity.borrow().clone();
+            heartbeat.process = Some(v1::ProcessInfo { activity, ..v1::ProcessInfo::own(&security) });
         }
         raw
     });

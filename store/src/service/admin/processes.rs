@@ -50,7 +50,7 @@ mod tests {
     #[test]
     fn a_mix_of_releases_is_told_with_what_to_upgrade_next() {
         let of = |name: &str, versions: [&str; 2]| -> Processes {
-            let process = |version: &str| ProcessInfo { version: version.to_owned(), problems: Vec::new() };
+            let process = |version: &str| ProcessInfo { version: version.to_owned(), ..Default::default() };
             (1..).zip(versions).map(|(n, version)| (format!("{name}{n}"), process(version))).collect()
         };
         let told =

@@ -92,6 +92,7 @@ pub(super) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
                 ended: s.ended,
                 removed: s.removed,
                 version: process.map(|process| process.version.clone()).unwrap_or_default(),
+                activity: process.and_then(|process| process.activity.clone()),
                 links_down: if s.current { links_down(replica, &s.frontend) } else { Vec::new() },
             }
         })
