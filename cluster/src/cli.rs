@@ -10,7 +10,8 @@ use clap::{Parser, Subcommand};
 
 use crate::exit::{EXIT_CODES_HELP, ExitKind, Failure};
 use crate::{
-    admin, bench, certs, commands, config, demo, export, import, init, load, output, routes, shadow,
+    admin, bench, certs, commands, completion, config, context, demo, export, import, init, load, output,
+    routes, shadow, top,
 };
 
 /// The arguments of the `leasehold` program.
@@ -47,6 +48,10 @@ enum Command {
     Config(config::ConfigCommand),
     /// Look into a running cluster, and change its network configuration.
     Admin(admin::AdminCommand),
+    /// Watch a running cluster on one screen.
+    Top(top::TopCommand),
+    /// Give names to clusters, and choose the one that commands go to.
+    Context(context::ContextCommand),
     /// Follow the delegated prefixes and their next hops, and keep a router's routes right.
     Routes(routes::RoutesCommand),
     /// Generate DHCPv6 clients, check every answer, measure.
@@ -54,10 +59,7 @@ enum Command {
     /// Make, renew and revoke certificates.
     Certs(certs::CertsCommand),
     /// Print the completions for a shell.
-    Completions {
-        /// The shell.
-        shell: clap_complete::Shell,
-    },
+    Completions(completion::CompletionsCommand),
     /// Write the manual pages into a folder.
     Man {
         /// The folder, such as /usr/local/share/man/man1.
@@ -90,7 +92,7 @@ pub fn run(cli: Cli) -> Result<(), Failure> {
         Command::Import(command) => import::run(&command),
         Command::Shadow(command) => shadow::run(&command),
         Command::Export(command) => export::run(&command),
-        Command::Completions { shell } => commands::manuals::completions(shell),
+        Command::Completions(command) => completion::run(&command),
         Command::Man { folder } => commands::manuals::man(&folder),
         Command::Store(command) => commands::store::run(&command),
         Command::StoreExport(command) => commands::store_export::run(&command),
@@ -100,6 +102,8 @@ pub fn run(cli: Cli) -> Result<(), Failure> {
         Command::Bench(command) => bench::run(&command),
         Command::Config(command) => config::run(&command),
         Command::Admin(command) => admin::run(command),
+        Command::Top(command) => top::run(&command),
+        Command::Context(command) => context::run(&command),
         Command::Routes(command) => routes::run(&command),
         Command::Load(command) => load::run(command),
         Command::Certs(command) => certs::run(command),

@@ -21,6 +21,24 @@ pub fn print(text: impl Display) -> Result<(), Failure> {
     if out.is_terminal() { print_to(&mut out, shown(text)) } else { print_to(&mut out, text) }
 }
 
+/// The columns and lines of the terminal, if the output goes to one that tells them.
+pub(crate) fn size() -> Option<(u16, u16)> {
+    // Unit tests must not depend on the terminal in which they are started.
+    let (lines, columns) = console::Term::stdout().size_checked().filter(|_| !cfg!(test))?;
+    Some((columns, lines))
+}
+
+/// Puts these lines in the place of what the terminal shows. They must be [`harmless`], and fit.
+pub(crate) fn redraw(lines: &[String]) -> Result<(), Failure> {
+    // Each line is erased just before it is written, so that the screen does not flicker.
+    let lines: Vec<String> = lines.iter().map(|line| format!("\x1b[K{line}")).collect();
+    let mut out = io::stdout().lock();
+    print_to(&mut out, format_args!("\x1b[H{}", lines.join("\n")))?;
+    // The next round tells of a terminal that is gone.
+    let _ = out.write_all(b"\x1b[J").and_then(|()| out.flush());
+    Ok(())
+}
+
 /// A text for a terminal. Only its line ends and tabs act there.
 fn shown(text: impl Display) -> String {
     text.to_string().split('\n').map(harmless).collect::<Vec<_>>().join("\n")
@@ -54,7 +72,7 @@ pub(crate) fn harmless(text: &str) -> String {
 /// Where to ask somebody who can answer. `None` for scripts, which have no terminal. The result may go to a file, and
 /// the question still be seen.
 pub(crate) fn terminal() -> Option<Box<dyn Write>> {
-    if !io::stdin().is_terminal() {
+    if cfg!(test) || !io::stdin().is_terminal() {
         None
     } else if io::stderr().is_terminal() {
         Some(Box::new(io::stderr()))

@@ -1,12 +1,13 @@
 //! The command line of `leasehold admin`. Subcommands with many arguments have these in their own modules.
 
 use std::net::Ipv6Addr;
+use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 use leasehold_proto::v1;
 use leasehold_proto::words::{Duid, Prefix};
 
-use super::{StoreArguments, backup, client, history, hosts, network, reconfigure, trace};
+use super::{Output, StoreArguments, backup, client, history, hosts, network, reconfigure, trace};
 
 /// Arguments of `leasehold admin`.
 #[derive(Args, Debug)]
@@ -16,19 +17,17 @@ pub struct AdminCommand {
     /// How to print.
     #[arg(long, global = true, value_enum, default_value_t = Output::Table)]
     pub(super) output: Output,
+    #[command(flatten)]
+    pub(super) filter: super::filter::RowFilter,
+    /// Ask again and again: every 2 s, or as in --watch=10s.
+    #[arg(long, global = true, value_name = "SPAN", value_parser = super::watch::parse_pause)]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "2s")]
+    pub(super) watch: Option<Duration>,
     /// Take what the node asked knows, which may be old; also answered without a quorum.
     #[arg(long, global = true)]
     pub(super) stale: bool,
     #[command(subcommand)]
     pub(super) action: Action,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Output {
-    /// For people.
-    Table,
-    /// For programs; field names are stable.
-    Json,
 }
 
 #[derive(Debug, Subcommand)]

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::error::Error as _;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use leasehold_proto::feed::Feed;
 use leasehold_proto::tls::{ExpectedServer, Security, TlsError, channel, connector, endpoint};
@@ -18,11 +18,18 @@ use tokio::task::JoinSet;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
+use super::election::Signs;
+use crate::progress;
+
 /// How long one node may take to answer.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How often one call follows a node's word on who leads: an election may change that once or twice meanwhile.
 pub const FOLLOWED_MAX: usize = 4;
+
+/// How long a command waits for an election, and how often it asks meanwhile.
+const ELECTION_PATIENCE: Duration = Duration::from_secs(8);
+const ELECTION_PAUSE: Duration = Duration::from_millis(200);
 
 /// The metadata key in which a node names the leader's address.
 pub const LEADER_METADATA: &str = "leasehold-leader";
@@ -70,6 +77,8 @@ pub struct StoreAccess {
     silent: Arc<Mutex<BTreeMap<String, String>>>,
     /// The node that answered last, if this access stays with it.
     last: Option<Arc<Mutex<Option<Connected>>>>,
+    /// Whether calls wait for an election, and show on a terminal that they last.
+    is_for_a_command: bool,
 }
 
 /// An address, and the connection to it.
@@ -79,7 +88,12 @@ impl StoreAccess {
     /// Access to the store whose nodes are at these addresses, at least one.
     #[must_use]
     pub fn new(addresses: Vec<String>, security: Security) -> Self {
-        Self { addresses, security, silent: Arc::default(), last: None }
+        Self { addresses, security, silent: Arc::default(), last: None, is_for_a_command: false }
+    }
+
+    /// For callers that do not try again by themselves.
+    pub(super) fn for_a_command(self) -> Self {
+        Self { is_for_a_command: true, ..self }
     }
 
     /// A copy for many calls in a row: it stays connected to the node that answered last, and asks that node first.
@@ -148,6 +162,34 @@ impl StoreAccess {
         &self,
         ask: impl AsyncFn(AdminClient<Channel>) -> Result<Response<T>, Status>,
     ) -> Result<T, AdminError> {
+        let began = Instant::now();
+        // On the heap, since commands hold many calls in one future.
+        let rounds = Box::pin(async {
+            loop {
+                let mut signs = Signs::default();
+                let answer = self.round(&ask, &mut signs).await;
+                let may_wait = self.is_for_a_command && began.elapsed() < ELECTION_PATIENCE;
+                if answer.is_ok() || !may_wait || !signs.allow_another_round() {
+                    return answer;
+                }
+                drop(answer);
+                tokio::time::sleep(ELECTION_PAUSE).await;
+            }
+        });
+        // Whoever makes many calls in a row shows the progress of them all.
+        if self.is_for_a_command && self.last.is_none() {
+            progress::waiting("waiting for the store", rounds).await
+        } else {
+            rounds.await
+        }
+    }
+
+    /// Asks each node once, and the leaders that they name.
+    async fn round<T>(
+        &self,
+        ask: &impl AsyncFn(AdminClient<Channel>) -> Result<Response<T>, Status>,
+        signs: &mut Signs,
+    ) -> Result<T, AdminError> {
         // Each address, and which node named it as the leader's, if one did.
         let mut next: VecDeque<(String, Option<String>)> =
             self.addresses.iter().map(|address| (address.clone(), None)).collect();
@@ -182,7 +224,13 @@ impl StoreAccess {
                 Ok(Err(status)) => status,
                 Err(_) => Status::deadline_exceeded(format!("no answer within {} s", CALL_TIMEOUT.as_secs())),
             };
-            match leader_of(&status) {
+            let leader = leader_of(&status);
+            if leader.is_some() {
+                signs.note_referral();
+            } else {
+                signs.note(&status);
+            }
+            match leader {
                 Some(leader) if followed < FOLLOWED_MAX => {
                     followed += 1;
                     // This node answered, even if the leader that it names does not.

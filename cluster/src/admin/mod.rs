@@ -9,17 +9,23 @@ mod backup;
 mod check;
 mod client;
 pub mod connect;
+mod election;
+mod filter;
+mod fit;
+mod form;
 mod history;
 mod hosts;
 mod names;
 mod network;
 mod overrides;
+mod purpose;
 mod reconfigure;
 mod registrations;
 mod store_arguments;
 pub(crate) mod table;
 mod trace;
 mod view;
+mod watch;
 
 #[cfg(test)]
 mod tests;
@@ -32,18 +38,21 @@ use serde::Serialize;
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 pub use arguments::AdminCommand;
-pub(crate) use arguments::Output;
 use arguments::{Action, FrontendAction, LeaseAction};
 pub(crate) use client::parse_duid;
 use connect::{AdminError, StoreAccess};
+pub(crate) use form::{Output, json};
 pub(crate) use hosts::read_hosts;
-pub(crate) use store_arguments::StoreArguments;
+use purpose::Purpose;
+pub(crate) use store_arguments::{ProfileSource, StoreArguments};
 
 /// Runs `leasehold admin`.
 ///
 /// # Errors
 /// What is in the way, with the exit code of its kind.
 pub fn run(command: AdminCommand) -> Result<(), Failure> {
+    let purpose = Purpose::of(&command.action);
+    purpose.check(&command)?;
     if let Action::Backup(backup) = &command.action
         && backup.check
     {
@@ -51,6 +60,12 @@ pub fn run(command: AdminCommand) -> Result<(), Failure> {
     }
     let access = command.store.access()?;
     let runtime = crate::cli::runtime()?;
+    if let Some(pause) = command.watch {
+        return runtime.block_on(watch::run(&command, &access, pause));
+    }
+    if purpose == Purpose::Acts {
+        command.store.tell_context();
+    }
     let text = runtime.block_on(act(&command, &access))?;
     if !text.is_empty() {
         output::print(text.trim_end_matches('\n'))?;
@@ -65,7 +80,7 @@ pub fn run(command: AdminCommand) -> Result<(), Failure> {
 }
 
 async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Failure> {
-    overrides::need_confirmation(&command.action)?;
+    overrides::need_confirmation(command)?;
     let stale = command.stale;
     match &command.action {
         Action::History(asked) => history::act(command, access, asked).await,
@@ -89,7 +104,7 @@ async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Fai
                 limit: filter.limit,
             };
             let leases = access.leases(&request).await?;
-            let views: Vec<_> = leases.iter().map(view::LeaseView::of).collect();
+            let views = command.filter.kept(leases.iter().map(view::LeaseView::of))?;
             tell_if(views.is_empty(), client::hint(filter.duid.as_ref()));
             print(command, &views, |views| table::leases(views))
         }
@@ -112,7 +127,7 @@ async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Fai
                 duid: filter.duid.as_ref().map(|duid| duid.as_bytes().to_vec()).unwrap_or_default(),
                 after: Vec::new(),
             };
-            let views = registrations::list(access, request).await?;
+            let views = command.filter.kept(registrations::list(access, request).await?)?;
             tell_if(views.is_empty(), client::hint(filter.duid.as_ref()));
             print(command, &views, |views| registrations::table(views))
         }
@@ -124,13 +139,13 @@ async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Fai
         Action::Frontends => {
             let request = v1::ListFrontendsRequest { stale };
             let answer = access.call(async |mut store| store.list_frontends(request).await).await?;
-            print(command, &answer.frontends, |frontends| table::frontends(frontends))
+            print(command, &command.filter.kept(answer.frontends)?, |frontends| table::frontends(frontends))
         }
         Action::Frontend(action) => change_frontend(command, access, action).await,
         Action::Pools => {
             let request = v1::ListPoolsRequest { stale };
             let answer = access.call(async |mut store| store.list_pools(request).await).await?;
-            let views = view::pools(&answer);
+            let views = command.filter.kept(view::pools(&answer))?;
             print(command, &views, |views| table::pools(views))
         }
         Action::Conflicts { after } => {
@@ -166,7 +181,7 @@ async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Fai
         Action::Nodes => {
             let request = v1::ListStoreNodesRequest { stale };
             let answer = access.call(async |mut store| store.list_store_nodes(request).await).await?;
-            print(command, &answer.nodes, |nodes| table::nodes(nodes))
+            print(command, &command.filter.kept(answer.nodes)?, |nodes| table::nodes(nodes))
         }
         Action::Hosts(hosts) => hosts::act(command, &access.staying(), hosts).await,
         Action::Names(names) => names::act(command, &access.staying(), names).await,
@@ -219,33 +234,34 @@ async fn change_frontend(
     print(command, &view, table::act)
 }
 
+/// The text of an answer. The rows of a list go through `command.filter.kept` first.
 fn print<V: Serialize>(
     command: &AdminCommand,
     view: &V,
     table: impl FnOnce(&V) -> String,
 ) -> Result<String, Failure> {
-    match command.output {
-        Output::Table => Ok(table(view)),
-        Output::Json => json(view),
+    match command.watch {
+        None => command.output.whole(view, table),
+        Some(_) => command.output.one_of_many(view, table),
     }
 }
 
-pub(crate) fn json(view: &impl Serialize) -> Result<String, Failure> {
-    serde_json::to_string_pretty(view)
-        .map_err(|error| Failure::new(ExitKind::Other, format!("cannot write JSON: {error}")))
-}
-
-/// Prints a list: a record for each, or one table.
-fn print_all<T>(
+/// Prints the items of a list that the filter keeps: a record for each, or one table.
+fn print_all<T: Clone>(
     command: &AdminCommand,
     items: &[T],
     record: impl Fn(&T) -> view::JsonRecord,
     table: impl FnOnce(&[T]) -> String,
 ) -> Result<String, Failure> {
-    match command.output {
-        Output::Table => Ok(table(items)),
-        Output::Json => json(&items.iter().map(record).collect::<Vec<_>>()),
+    let (mut kept, mut records) = (Vec::new(), Vec::new());
+    for item in items {
+        let record = record(item);
+        if command.filter.keeps(&record)? {
+            kept.push(item.clone());
+            records.push(record);
+        }
     }
+    print(command, &records, |_| table(&kept))
 }
 
 impl From<AdminError> for Failure {

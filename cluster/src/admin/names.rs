@@ -12,6 +12,7 @@ use super::table::{table, text};
 use super::{AdminCommand, hex, print};
 use crate::exit::Failure;
 use crate::output::{self, harmless};
+use crate::progress::Counter;
 
 #[derive(Args, Debug)]
 pub(super) struct NamesCommand {
@@ -26,6 +27,12 @@ pub(super) struct NamesCommand {
     address: Option<Ipv6Addr>,
     #[command(subcommand)]
     action: Option<Action>,
+}
+
+impl NamesCommand {
+    pub(super) fn only_lists(&self) -> bool {
+        self.action.is_none()
+    }
 }
 
 #[derive(Debug, Subcommand)]
@@ -118,26 +125,31 @@ pub(super) async fn act(
         address: names.address.map(|address| address.octets().to_vec()).unwrap_or_default(),
     };
     let mut rows = Vec::new();
+    let counter = Counter::new("names read");
     let zones = loop {
         let answer = access.call(async |mut store| store.list_names(request.clone()).await).await?;
         rows.extend(answer.names);
+        counter.set(rows.len() as u64);
         if answer.next.is_empty() {
             break answer.zones;
         }
         request.after = answer.next;
     };
+    drop(counter);
     for v1::ZoneUpdate { zone, problem, .. } in zones {
         output::tell(harmless(&format!("warning: the updates of zone {zone} wait: {problem}")));
     }
     let Some(action) = &names.action else {
-        return print(command, &rows.iter().map(view).collect::<Vec<_>>(), |views| words(views));
+        return print(command, &command.filter.kept(rows.iter().map(view))?, |views| words(views));
     };
     let (forget, mut changed) = (matches!(action, Action::Forget), 0);
+    let counter = Counter::new("names changed");
     for piece in rows.chunks(NAMES_AT_ONCE) {
         let order =
             v1::RepeatNames { addresses: piece.iter().map(|row| row.address.clone()).collect(), forget };
         changed +=
             u64::from(access.call(async |mut store| store.repeat_names(order.clone()).await).await?.changed);
+        counter.set(changed);
     }
     let what = if forget { "Removals given up" } else { "Names whose updates are sent again" };
     print(command, &Changed { changed }, |done| format!("{what}: {}", done.changed))

@@ -1,25 +1,52 @@
-//! The commands with which an operator overrides the rules, and what each of them risks.
+//! The commands with which an operator overrides the rules: what each of them does, and what it risks.
 
-use super::{Action, FrontendAction, LeaseAction};
+use super::{Action, AdminCommand, FrontendAction, LeaseAction, StoreArguments};
 use crate::exit::{ExitKind, Failure};
+use crate::output;
 
-/// Refuses an override without `--i-made-sure`, and says what to make sure of.
-pub(super) fn need_confirmation(action: &Action) -> Result<(), Failure> {
-    let risk = match action {
+/// Has an override confirmed that lacks `--i-made-sure`.
+pub(super) fn need_confirmation(command: &AdminCommand) -> Result<(), Failure> {
+    let cut_off = |frontend: &str| {
+        format!(
+            "If `{frontend}` still runs and is only cut off from the store, an address may get two owners. Make sure \
+             that it does not run, or reaches no client"
+        )
+    };
+    let (effect, risk) = match &command.action {
         Action::Lease {
             action: Some(LeaseAction::Free { address: (address, _), i_made_sure: false }),
             ..
-        } => format!(
-            "If a client still uses {address}, the address may get two owners. Make sure that nobody uses it"
+        } => (
+            format!("ends the lease of {address}, so that another client can get it"),
+            format!(
+                "If a client still uses {address}, the address may get two owners. Make sure that nobody uses it"
+            ),
         ),
-        Action::Frontend(
-            FrontendAction::DeclareDown { frontend, i_made_sure: false }
-            | FrontendAction::Remove { frontend, i_made_sure: false },
-        ) => format!(
-            "If `{frontend}` still runs and is only cut off from the store, an address may get two owners. Make sure \
-             that it does not run, or reaches no client"
+        Action::Frontend(FrontendAction::DeclareDown { frontend, i_made_sure: false }) => (
+            format!("declares `{frontend}` down: its ranges open as soon as its last promises are over"),
+            cut_off(frontend),
+        ),
+        Action::Frontend(FrontendAction::Remove { frontend, i_made_sure: false }) => (
+            format!("declares `{frontend}` down, and has it forgotten once its last promises are over"),
+            cut_off(frontend),
         ),
         _ => return Ok(()),
     };
-    Err(Failure::new(ExitKind::Usage, format!("Nothing was changed. {risk}, and then add --i-made-sure.")))
+    confirm(&command.store, &effect, &risk)
+}
+
+/// Says what will happen and where. Asks a person at a terminal, and refuses a script.
+pub(super) fn confirm(store: &StoreArguments, effect: &str, risk: &str) -> Result<(), Failure> {
+    let effect = output::harmless(&format!("With {}, this {effect}.", store.source()?));
+    let risk = output::harmless(risk);
+    let Some(mut terminal) = output::terminal() else {
+        let message = format!("Nothing was changed. {effect} {risk}, and then add --i-made-sure.");
+        return Err(Failure::new(ExitKind::Usage, message));
+    };
+    let question = format!("{effect}\n{risk}.\nHave you made sure?");
+    if output::ask(&question, &mut terminal, &mut std::io::stdin().lock()) {
+        Ok(())
+    } else {
+        Err(Failure::new(ExitKind::Other, "nothing was changed"))
+    }
 }

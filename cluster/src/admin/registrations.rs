@@ -9,6 +9,7 @@ use serde::Serialize;
 use super::connect::{AdminError, StoreAccess};
 use super::table::{or_dash, text};
 use super::{hex, table as tables};
+use crate::progress::Counter;
 
 /// One registration: the JSON form, whose field names are stable. Times are cluster time in milliseconds.
 #[derive(Debug, Serialize)]
@@ -49,11 +50,12 @@ pub(super) async fn list(
     access: &StoreAccess,
     mut request: v1::ListRegistrationsRequest,
 ) -> Result<Vec<RegistrationView>, AdminError> {
-    let mut views = Vec::new();
+    let (mut views, access, counter) = (Vec::new(), access.staying(), Counter::new("registrations read"));
     loop {
         let answer = access.call(async |mut store| store.list_registrations(request.clone()).await).await?;
         let now = answer.cluster_time_ms;
         views.extend(answer.registrations.iter().map(|info| RegistrationView::of(info, now)));
+        counter.set(views.len() as u64);
         if answer.next.is_empty() {
             return Ok(views);
         }

@@ -1,19 +1,26 @@
 //! The options that say where the store is, and who asks it.
 
+use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use clap::Args;
 use leasehold_proto::tls::{SecurityConfig, TlsFiles};
 
 use super::connect::StoreAccess;
 use crate::config::{AdminProfile, PACKAGE_FOLDER, is_loopback, peer_address};
+use crate::context::Contexts;
 use crate::exit::{ExitKind, Failure};
+use crate::output;
 
 #[derive(Args, Debug)]
 pub(crate) struct StoreArguments {
-    /// Profile with [admin] and [tls], instead of --store and certificates [default: /etc/leasehold/admin.toml].
+    /// Profile with [admin] and [tls], instead of --store and certificates [default: that of the context, or /etc/leasehold/admin.toml].
     #[arg(short = 'c', long, global = true, value_name = "FILE")]
     config: Option<PathBuf>,
+    /// The cluster of this context [default: LEASEHOLD_CONTEXT, or what `leasehold context use` chose].
+    #[arg(long, global = true, value_name = "NAME")]
+    context: Option<String>,
     /// A store node, as store-1:7547; may be repeated.
     #[arg(long, global = true, value_name = "ADDR:PORT", conflicts_with = "config", value_parser = peer_address)]
     store: Vec<String>,
@@ -32,32 +39,90 @@ pub(crate) struct StoreArguments {
     /// Plain text; loopback addresses only.
     #[arg(long, global = true, conflicts_with_all = ["config", "ca", "cert", "key", "crl"])]
     insecure_loopback: bool,
+    /// Found once, so that a question names the cluster that is acted on, even if the context changes meanwhile.
+    #[arg(skip)]
+    source: OnceLock<Result<ProfileSource, Failure>>,
+}
+
+/// Where a command takes the store's addresses and its certificate from.
+#[derive(Debug)]
+pub(crate) enum ProfileSource {
+    /// `--store` with these addresses, and the options beside it.
+    Options(Vec<String>),
+    File(PathBuf),
+    Context(String),
+}
+
+impl fmt::Display for ProfileSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Options(addresses) => write!(f, "store {}", addresses.join(", ")),
+            Self::File(file) => write!(f, "profile {}", file.display()),
+            Self::Context(name) => write!(f, "context {name}"),
+        }
+    }
 }
 
 impl StoreArguments {
     /// Reads the certificates. Connects to nobody yet.
     pub(crate) fn access(&self) -> Result<StoreAccess, Failure> {
-        let usage = |message: String| Failure::new(ExitKind::Usage, message);
+        let AdminProfile { store, security } = self.profile()?;
+        let security = security.open().map_err(|error| Failure::new(ExitKind::Configuration, error))?;
+        Ok(StoreAccess::new(store, security).for_a_command())
+    }
+
+    /// What `-c`, or `--store` and the options beside it, say.
+    pub(crate) fn given_source(&self) -> Option<ProfileSource> {
         let has_options = self.insecure_loopback || !self.store.is_empty() || self.cert.is_some();
-        let usual =
-            Some(Path::new(PACKAGE_FOLDER).join("admin.toml")).filter(|file| !has_options && file.exists());
-        let (store, security) = match self.config.as_ref().or(usual.as_ref()) {
-            Some(file) => {
-                let profile = AdminProfile::load(file)
-                    .map_err(|errors| Failure::new(ExitKind::Configuration, errors))?;
-                (profile.store, profile.security)
-            }
-            None => {
-                if self.store.is_empty() {
-                    return Err(usage(
-                        "no store node is known: give --store ADDR:PORT, or a profile with -c FILE".into(),
-                    ));
+        let options = has_options.then(|| ProfileSource::Options(self.store.clone()));
+        self.config.clone().map(ProfileSource::File).or(options)
+    }
+
+    /// The first of: `-c` or `--store`, `--context`, the variable, `context use`, the package's profile.
+    pub(crate) fn source(&self) -> Result<&ProfileSource, Failure> {
+        let find = || {
+            Ok(match (self.given_source(), &self.context) {
+                (Some(given), None) => given,
+                (Some(given), Some(name)) => {
+                    let message = format!("{given} and context {name} may be two clusters: name only one");
+                    return Err(Failure::new(ExitKind::Usage, message));
                 }
-                (self.store.clone(), self.security().map_err(usage)?)
+                (None, Some(name)) => ProfileSource::Context(name.clone()),
+                (None, None) => match (Contexts::chosen()?, Path::new(PACKAGE_FOLDER).join("admin.toml")) {
+                    (Some(name), _) => ProfileSource::Context(name),
+                    (None, usual) if usual.exists() => ProfileSource::File(usual),
+                    (None, _) => ProfileSource::Options(Vec::new()),
+                },
+            })
+        };
+        self.source.get_or_init(find).as_ref().map_err(Failure::clone)
+    }
+
+    /// Names the context, if there is one. For commands that change something: their line may not show it.
+    pub(crate) fn tell_context(&self) {
+        if let Ok(context @ ProfileSource::Context(_)) = self.source() {
+            output::tell(format_args!("Using {context}."));
+        }
+    }
+
+    /// The addresses of the store, and the files of the certificates.
+    pub(crate) fn profile(&self) -> Result<AdminProfile, Failure> {
+        let usage = |message: String| Failure::new(ExitKind::Usage, message);
+        let file = match self.source()? {
+            ProfileSource::File(file) => file.clone(),
+            ProfileSource::Context(name) => Contexts::of_user()?.profile(name)?,
+            ProfileSource::Options(store) if store.is_empty() => {
+                return Err(usage(
+                    "no store node is known: give --store ADDR:PORT, or a profile with -c FILE, or choose a context \
+                     with `leasehold context use NAME`"
+                        .into(),
+                ));
+            }
+            ProfileSource::Options(store) => {
+                return Ok(AdminProfile { store: store.clone(), security: self.security().map_err(usage)? });
             }
         };
-        let security = security.open().map_err(|error| Failure::new(ExitKind::Configuration, error))?;
-        Ok(StoreAccess::new(store, security))
+        AdminProfile::load(&file).map_err(|errors| Failure::new(ExitKind::Configuration, errors))
     }
 
     fn security(&self) -> Result<SecurityConfig, String> {

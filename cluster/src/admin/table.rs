@@ -18,8 +18,12 @@ pub(crate) fn table<const N: usize>(header: [&str; N]) -> Table {
     table
 }
 
-/// A table as lines, without spaces at their ends.
+/// A table as lines, without spaces at their ends. For a terminal it is made to fit.
 pub(crate) fn text(table: &Table) -> String {
+    if let Some(fitted) = crate::output::size().and_then(|(width, _)| super::fit::fitted(table, width.into()))
+    {
+        return fitted;
+    }
     table.lines().map(|line| line.trim_end().to_owned()).collect::<Vec<_>>().join("\n")
 }
 
@@ -215,6 +219,21 @@ pub(super) fn ranges(ranges: &[v1::RangeInfo]) -> String {
     text(&rows)
 }
 
+/// The state of a frontend's session, in a word or two.
+pub(crate) fn session(info: &v1::FrontendInfo) -> &'static str {
+    match info {
+        _ if info.epoch == 0 => "never seen",
+        v1::FrontendInfo { removed: true, .. } => "removed",
+        v1::FrontendInfo { closed: true, .. } => "closed",
+        v1::FrontendInfo { declared_down: true, .. } => "declared down",
+        v1::FrontendInfo { proven_gone: true, .. } => "proven gone",
+        v1::FrontendInfo { current: false, .. } => "superseded",
+        v1::FrontendInfo { ended: true, .. } => "ended",
+        v1::FrontendInfo { draining: true, .. } => "draining",
+        _ => "current",
+    }
+}
+
 pub(super) fn frontends(sessions: &[v1::FrontendInfo]) -> String {
     let mut rows = table([
         "frontend",
@@ -233,21 +252,10 @@ pub(super) fn frontends(sessions: &[v1::FrontendInfo]) -> String {
     ]);
     for info in sessions {
         let was_seen = info.epoch != 0;
-        let session = match info {
-            _ if !was_seen => "never seen",
-            v1::FrontendInfo { removed: true, .. } => "removed",
-            v1::FrontendInfo { closed: true, .. } => "closed",
-            v1::FrontendInfo { declared_down: true, .. } => "declared down",
-            v1::FrontendInfo { proven_gone: true, .. } => "proven gone",
-            v1::FrontendInfo { current: false, .. } => "superseded",
-            v1::FrontendInfo { ended: true, .. } => "ended",
-            v1::FrontendInfo { draining: true, .. } => "draining",
-            _ => "current",
-        };
         rows.add_row([
             info.name.clone(),
             info.epoch.to_string(),
-            session.to_owned(),
+            session(info).to_owned(),
             yes(info.live),
             if was_seen { format!("{} ago", span_words(info.extended_ms_ago)) } else { "-".to_owned() },
             info.ranges_granted.to_string(),

@@ -14,6 +14,7 @@ use leasehold_proto::time::span_words;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 
+use crate::admin::Output;
 use crate::admin::table::{table, text};
 use crate::cli::runtime;
 use crate::exit::{ExitKind, Failure};
@@ -30,8 +31,11 @@ pub struct FrontendStatusCommand {
     /// The frontend's socket, as in its configuration: [frontend] status_socket.
     #[arg(long, value_name = "PATH", default_value = crate::config::PACKAGE_STATUS_SOCKET)]
     socket: PathBuf,
-    /// Print JSON, for programs; field names are stable.
-    #[arg(long)]
+    /// How to print.
+    #[arg(long, value_enum, default_value_t = Output::Table)]
+    output: Output,
+    /// The same as --output json.
+    #[arg(long, conflicts_with = "output")]
     json: bool,
 }
 
@@ -96,12 +100,8 @@ impl AskError {
 pub fn run(command: &FrontendStatusCommand) -> Result<(), Failure> {
     let path = &command.socket;
     let budget = runtime()?.block_on(ask(path)).map_err(|error| Failure::new(error.kind(), error))?;
-    if command.json {
-        let json = serde_json::to_string_pretty(&budget);
-        output::print(json.map_err(|error| Failure::new(ExitKind::Other, error))?)
-    } else {
-        output::print(words(&budget))
-    }
+    let form = if command.json { Output::Json } else { command.output };
+    output::print(form.whole(&budget, words)?)
 }
 
 /// Asks a frontend for its survival budget.

@@ -1,20 +1,11 @@
-//! `leasehold completions` and `leasehold man`: what shells and `man` need, made from the command line itself.
+//! `leasehold man`: the manual pages, made from the command line itself.
 
 use std::path::Path;
 
 use clap::CommandFactory;
-use clap_complete::Shell;
 
 use crate::cli::Cli;
 use crate::exit::{ExitKind, Failure};
-use crate::output;
-
-/// Prints the completions for a shell.
-pub(crate) fn completions(shell: Shell) -> Result<(), Failure> {
-    let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Cli::command(), "leasehold", &mut script);
-    output::print(String::from_utf8_lossy(&script).trim_end())
-}
 
 /// Writes a manual page for each command into a folder.
 pub(crate) fn man(folder: &Path) -> Result<(), Failure> {

@@ -38,7 +38,7 @@ pub use error::{Checked, ConfigError, ConfigErrors};
 pub use frontend::FrontendFile;
 pub(crate) use frontend::SOCKET_PATH_MAX;
 pub(crate) use network::{HostNotation, KNOWN_BY, differences, hardware_address, host_cell, in_place_of};
-pub use network::{NetworkConfig, network_json, network_toml};
+pub use network::{NetworkConfig, network_toml, network_view};
 pub(crate) use network::{options_table, parse_prefix_or_address};
 pub(crate) use source::{Source, spreadsheet_text};
 pub(crate) use span::lifetime_text;

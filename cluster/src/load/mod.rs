@@ -42,8 +42,8 @@ pub use transport::Target;
 
 use crate::exit::{ExitKind, Failure};
 use crate::output;
+use crate::progress::Counter;
 use generator::Generator;
-use plan::Output;
 use stats::Shares;
 
 /// The receive buffer to ask for, in octets. One socket stands for up to a hundred thousand clients, each of which
@@ -187,16 +187,16 @@ pub fn run(command: LoadCommand) -> Result<(), Failure> {
     };
     let failed = |error: LoadError| Failure::new(ExitKind::Other, error);
     let before = cpu_times()?;
-    let mut report = Run::start(plan).and_then(Run::join).map_err(failed)?.report;
-    report.add_cpu(&before, &cpu_times()?);
-    match command.output {
-        Output::Human => output::print(&report)?,
-        Output::Json => {
-            let json = serde_json::to_string_pretty(&report)
-                .map_err(|error| Failure::new(ExitKind::Other, format!("cannot write JSON: {error}")))?;
-            output::print(json)?;
-        }
+    let run = Run::start(plan).map_err(failed)?;
+    let counter = Counter::new("messages answered");
+    while !run.progress.finished.load(Ordering::Acquire) && !run.is_finished() {
+        counter.set(run.snapshot().exchanges);
+        std::thread::sleep(JOIN_POLL);
     }
+    drop(counter);
+    let mut report = run.join().map_err(failed)?.report;
+    report.add_cpu(&before, &cpu_times()?);
+    output::print(command.output.whole(&report, Report::to_string)?)?;
     if report.passed {
         Ok(())
     } else if report.exchanges == 0 && !report.refusals.is_empty() {

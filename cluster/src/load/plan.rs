@@ -10,6 +10,7 @@ use clap::{Args, ValueEnum};
 use super::avalanche::Avalanche;
 use super::client::Behaviour;
 use super::transport::Target;
+use crate::admin::Output;
 use crate::config::parse_span;
 
 /// The most clients in one run. A million clients take some 400 MB.
@@ -100,14 +101,6 @@ enum Ia {
     Both,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum Output {
-    /// For people.
-    Human,
-    /// For programs.
-    Json,
-}
-
 /// Arguments of `leasehold load`.
 #[derive(Args, Debug)]
 pub struct LoadCommand {
@@ -166,7 +159,7 @@ pub struct LoadCommand {
     #[arg(long, num_args = 1.., value_name = "PID")]
     pub(super) report_cpu: Vec<u32>,
     /// How to report.
-    #[arg(long, value_enum, default_value_t = Output::Human)]
+    #[arg(long, value_enum, default_value_t = Output::Table)]
     pub(super) output: Output,
 }
 

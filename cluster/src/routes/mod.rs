@@ -248,7 +248,7 @@ impl<'c> Follower<'c> {
                     changes = self.table.as_they_are(leases);
                 }
                 if is_all || !changes.is_empty() {
-                    output::print(lines(self.command.output, revision, &changes, is_all))?;
+                    output::print(lines(self.command.output, revision, &changes, is_all)?)?;
                 }
             }
         }

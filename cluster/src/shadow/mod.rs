@@ -30,7 +30,7 @@ use leasehold_proto::v1;
 use leasehold_proto::words::did_you_mean;
 use nix::sys::signal::{SigSet, Signal};
 
-use crate::admin::{Output, hex, json, read_hosts};
+use crate::admin::{Output, hex, read_hosts};
 use crate::config::{NetworkConfig, parse_span};
 use crate::exit::{ExitKind, Failure};
 use crate::output;
@@ -130,7 +130,7 @@ pub fn run(command: &ShadowCommand) -> Result<(), Failure> {
         }
     }
     let tally = shadow.close();
-    output::print(if command.output == Output::Json { json(&tally)? } else { tally.text() })
+    output::print(command.output.whole(&tally, |tally| tally.text())?)
 }
 
 impl Shadow {

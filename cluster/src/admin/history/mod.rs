@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use super::connect::StoreAccess;
 use super::table::{dash_if_empty, table, text};
-use super::{AdminCommand, Output, arguments, client, json};
+use super::{AdminCommand, Output, arguments, client, print};
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 
@@ -134,32 +134,36 @@ pub(super) async fn act(
             client::hint(asked.duid.as_ref()).unwrap_or_else(|| format!("nothing is on record{asked_for}")),
         );
     }
-    let holder = |holding: &v1::Holding| ShownHolder::from(&holding.holder.clone().unwrap_or_default());
-    if command.output == Output::Json {
-        let holdings = answer.holdings.iter().map(|holding| HoldingView {
-            span: SpanView::of(holding.from_unix_ms, holding.until_unix_ms),
-            end: holding.end.clone(),
-            holder: holder(holding),
-        });
-        let views = |spans: &[TimeSpan]| {
-            spans.iter().map(|s| SpanView::of(s.from_unix_ms, s.until_unix_ms)).collect()
-        };
-        return json(&HoldingsView {
-            holdings: holdings.collect(),
-            more: answer.more,
-            missing: views(&answer.missing),
-            outages: views(&answer.outages),
-            recorded_from: moment_text(answer.recorded_from_unix_ms),
-            node: answer.node,
-        });
-    }
+    let view = |holding: &v1::Holding| HoldingView {
+        span: SpanView::of(holding.from_unix_ms, holding.until_unix_ms),
+        end: holding.end.clone(),
+        holder: ShownHolder::from(&holding.holder.clone().unwrap_or_default()),
+    };
     let mut rows = table(["from", "until", "end", "lease", "ia", "duid", "link", "relay", "port"]);
+    let mut holdings = Vec::new();
     for holding in &answer.holdings {
-        let when =
-            [moment::text(holding.from_unix_ms), moment::text(holding.until_unix_ms), holding.end.clone()];
-        rows.add_row(when.into_iter().chain(cells(holder(holding))));
+        let shown = view(holding);
+        if command.filter.keeps(&shown)? {
+            let when = [
+                moment::text(holding.from_unix_ms),
+                moment::text(holding.until_unix_ms),
+                holding.end.clone(),
+            ];
+            rows.add_row(when.into_iter().chain(cells(&shown.holder)));
+            holdings.push(shown);
+        }
     }
-    Ok(text(&rows))
+    let views =
+        |spans: &[TimeSpan]| spans.iter().map(|s| SpanView::of(s.from_unix_ms, s.until_unix_ms)).collect();
+    let view = HoldingsView {
+        holdings,
+        more: answer.more,
+        missing: views(&answer.missing),
+        outages: views(&answer.outages),
+        recorded_from: moment_text(answer.recorded_from_unix_ms),
+        node: answer.node,
+    };
+    print(command, &view, |_| text(&rows))
 }
 
 /// Prints all changes of a span, piece by piece. For programs each is one line, as in the history's file.
@@ -180,15 +184,16 @@ async fn changes(
         let mut lines = Vec::new();
         for change in &piece.changes {
             let shown = ShownChange::from(change);
-            if command.output == Output::Json {
-                lines.push(
-                    serde_json::to_string(&shown).map_err(|error| Failure::new(ExitKind::Other, error))?,
-                );
+            if !command.filter.keeps(&shown)? {
+                continue;
+            }
+            if command.output != Output::Table {
+                lines.push(command.output.one_of_many(&shown, |_| String::new())?);
             } else {
                 rows.add_row(
                     [moment::text(change.at_unix_ms), shown.change.to_owned()]
                         .into_iter()
-                        .chain(cells(shown.holder)),
+                        .chain(cells(&shown.holder)),
                 );
             }
         }
@@ -205,7 +210,7 @@ async fn changes(
     }
 }
 
-fn cells(holder: ShownHolder) -> [String; 6] {
+fn cells(holder: &ShownHolder) -> [String; 6] {
     let ShownHolder {
         lease, ia, duid, link, relay, interface_id, remote_id, subscriber_id, link_layer, ..
     } = holder;
@@ -216,13 +221,13 @@ fn cells(holder: ShownHolder) -> [String; 6] {
         ("mac", link_layer),
     ];
     let port: Vec<String> =
-        names.into_iter().filter_map(|(what, name)| Some(format!("{what} {}", name?))).collect();
+        names.into_iter().filter_map(|(what, name)| Some(format!("{what} {}", name.as_ref()?))).collect();
     [
-        lease,
-        ia.to_owned(),
-        duid,
-        link,
-        dash_if_empty(&relay.unwrap_or_default()),
+        lease.clone(),
+        (*ia).to_owned(),
+        duid.clone(),
+        link.clone(),
+        dash_if_empty(relay.as_deref().unwrap_or_default()),
         dash_if_empty(&port.join(", ")),
     ]
 }

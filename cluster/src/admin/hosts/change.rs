@@ -16,6 +16,7 @@ use crate::admin::view::some;
 use crate::admin::{AdminCommand, Output, print};
 use crate::exit::{ExitKind, Failure};
 use crate::output;
+use crate::progress::Counter;
 
 /// A piece ends once it has this many octets. Even with one more row it stays below the store's size limit.
 const PIECE_OCTETS: usize = 512 << 10;
@@ -138,7 +139,7 @@ impl Changes {
         if self.refused.is_empty() {
             return Ok(text);
         }
-        if file.is_some() || self.taken() > 0 || command.output == Output::Json {
+        if file.is_some() || self.taken() > 0 || command.output != Output::Table {
             output::print(text)?;
         }
         let line = |refusal: &Refusal| {
@@ -179,7 +180,9 @@ pub(super) async fn remove(
     names: &[String],
 ) -> Result<String, Failure> {
     let mut changes = Changes::default();
+    let counter = Counter::new("hosts removed");
     for names in names.chunks(HOSTS_AT_ONCE) {
+        counter.set(changes.removed);
         let answer = access
             .call(async |mut store| {
                 store.remove_hosts(v1::RemoveHostsRequest { names: names.to_vec() }).await
@@ -192,6 +195,7 @@ pub(super) async fn remove(
             reason,
         }));
     }
+    drop(counter);
     changes.finish(command, access, None).await
 }
 

@@ -17,6 +17,7 @@ use crate::admin::table::{dash_if_empty, table, text};
 use crate::admin::{AdminCommand, print};
 use crate::config::{KNOWN_BY, host_cell};
 use crate::exit::{ExitKind, Failure};
+use crate::progress::Counter;
 
 #[derive(Args, Debug, Default, PartialEq)]
 pub(super) struct Filter {
@@ -68,8 +69,11 @@ async fn each(
     mut request: v1::ListHostsRequest,
     mut take: impl FnMut(v1::HostInfo) -> bool,
 ) -> Result<(), AdminError> {
+    let (counter, mut read) = (Counter::new("hosts read"), 0);
     loop {
         let piece = access.call(async |mut store| store.list_hosts(request.clone()).await).await?;
+        read += piece.hosts.len() as u64;
+        counter.set(read);
         if !piece.hosts.into_iter().all(&mut take) || piece.next.is_none() {
             return Ok(());
         }
@@ -110,6 +114,7 @@ pub(super) async fn list(
         };
         each(access, request, take).await?;
     }
+    let hosts = command.filter.kept(hosts)?;
     print(command, &ListView { hosts, waits: waits.into_iter().map(WaitView::of).collect() }, lines)
 }
 

@@ -18,8 +18,8 @@ use std::path::{Path, PathBuf};
 use clap::{ArgGroup, Args, Subcommand};
 use leasehold_proto::v1;
 
-use super::AdminCommand;
 use super::connect::StoreAccess;
+use super::{AdminCommand, Purpose};
 use crate::config::{HostNotation, KNOWN_BY};
 use crate::exit::{ExitKind, Failure};
 
@@ -30,6 +30,16 @@ pub(super) struct HostsCommand {
     filter: list::Filter,
     #[command(subcommand)]
     action: Option<HostsAction>,
+}
+
+impl HostsCommand {
+    pub(super) fn purpose(&self) -> Purpose {
+        match self.action {
+            None | Some(HostsAction::List(_)) => Purpose::Lists,
+            Some(HostsAction::Export) => Purpose::Reads,
+            Some(_) => Purpose::Acts,
+        }
+    }
 }
 
 #[derive(Debug, Subcommand)]

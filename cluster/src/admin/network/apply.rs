@@ -110,7 +110,9 @@ pub(super) async fn apply(
         && !how.yes
         && let Some(mut terminal) = output::terminal()
     {
-        if !output::ask("Clients will notice this. Apply it?", &mut terminal, &mut std::io::stdin().lock()) {
+        let source = output::harmless(&command.store.source()?.to_string());
+        let question = format!("This changes the network of {source}.\nClients will notice this. Apply it?");
+        if !output::ask(&question, &mut terminal, &mut std::io::stdin().lock()) {
             return Err(other("nothing was changed"));
         }
         // The operator agreed to a change of this version only.

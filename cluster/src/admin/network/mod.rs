@@ -16,8 +16,8 @@ use leasehold_proto::network::{Network, NetworkError};
 use leasehold_proto::v1;
 
 use super::connect::{AdminError, StoreAccess};
-use super::{AdminCommand, Output, print, print_all};
-use crate::config::{ConfigErrors, NetworkConfig, differences, in_place_of, network_json, network_toml};
+use super::{AdminCommand, print, print_all};
+use crate::config::{ConfigErrors, NetworkConfig, differences, in_place_of, network_toml, network_view};
 use crate::exit::{ExitKind, Failure};
 use apply::{apply, as_file};
 
@@ -30,7 +30,7 @@ pub(super) enum NetworkAction {
         #[command(flatten)]
         how: ApplyOptions,
     },
-    /// Print what is in force, defaults filled in: as a network file, or with --output json.
+    /// Print what is in force, defaults filled in: as a network file, or with --output json or yaml.
     Show {
         /// An earlier version, as `history` lists it.
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
@@ -125,10 +125,8 @@ pub(super) async fn act(
         NetworkAction::Show { version } => {
             let shown = version_of(access, version.unwrap_or(0), stale).await?;
             let network = understood(Network::from_wire(&shown))?;
-            match command.output {
-                Output::Table => network_toml(&network).map_err(other),
-                Output::Json => network_json(&network).map_err(other),
-            }
+            let file = network_toml(&network).map_err(other)?;
+            print(command, &network_view(&network), |_| file)
         }
         NetworkAction::History => {
             let request = v1::ListNetworkVersionsRequest { stale };

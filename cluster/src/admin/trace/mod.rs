@@ -154,10 +154,5 @@ async fn follow(
 }
 
 fn write(output: Output, line: &Line, out: &mut impl Write) -> Result<(), Failure> {
-    let text = match output {
-        Output::Table => text::block(line),
-        Output::Json => serde_json::to_string(line)
-            .map_err(|error| Failure::new(ExitKind::Other, format!("cannot write JSON: {error}")))?,
-    };
-    print_to(out, text)
+    print_to(out, output.one_of_many(line, text::block)?)
 }

@@ -48,7 +48,7 @@ pub(crate) use host_cells::{HostNotation, host_cell};
 pub(crate) use hosts::KNOWN_BY;
 pub(crate) use schema::schema;
 pub(crate) use text::options_table;
-pub use text::{network_json, network_toml};
+pub use text::{network_toml, network_view};
 
 /// A checked network file.
 #[derive(Clone, Debug, PartialEq)]

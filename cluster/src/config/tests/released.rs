@@ -6,7 +6,7 @@ use std::process::Command;
 use clap::{Arg, CommandFactory};
 use serde_json::Value;
 
-use super::super::{AnyConfig, NetworkConfig, network_json};
+use super::super::{AnyConfig, NetworkConfig, network_view};
 use crate::cli::Cli;
 
 /// The folders of all releases that have this file.
@@ -59,7 +59,7 @@ fn files_of_earlier_releases_are_read_as_they_were() {
             relationship.as_object_mut().unwrap().remove("server_duid");
         }
         let config = NetworkConfig::load(&folder.join("network2.toml")).unwrap();
-        let now: Value = serde_json::from_str(&network_json(&config.network).unwrap()).unwrap();
+        let now: Value = serde_json::to_value(network_view(&config.network)).unwrap();
         let mut found = Vec::new();
         differences(&shown, &now, "", &mut found);
         assert!(found.is_empty(), "{}: {found:#?}", folder.display());

@@ -15,7 +15,7 @@ use leasehold_store::machine::HOSTS_AT_ONCE;
 use serde::Serialize;
 
 use crate::admin::connect::StoreAccess;
-use crate::admin::{Output, StoreArguments, json, parse_duid};
+use crate::admin::{Output, StoreArguments, parse_duid};
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 use found::Place;
@@ -75,9 +75,10 @@ pub(super) fn server_duid(text: &str) -> Result<Duid, String> {
 
 pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let access = arguments.store.access()?.staying();
+    arguments.store.tell_context();
     let found = Found::read(&arguments.file).map_err(|why| Failure::new(ExitKind::Configuration, why))?;
     let summary = crate::cli::runtime()?.block_on(send(arguments, &access, &found))?;
-    output::print(if arguments.output == Output::Json { json(&summary)? } else { summary.text() })?;
+    output::print(arguments.output.whole(&summary, Summary::text)?)?;
     if summary.refused.is_empty() {
         Ok(())
     } else {

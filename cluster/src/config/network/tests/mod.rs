@@ -37,7 +37,7 @@ fn a_network_with_everything_in_it_reads_back_as_it_was() {
     let again = read(&written);
     assert_eq!(again.network.to_wire(), config.network.to_wire(), "{written}");
     assert_eq!(network_toml(&again.network).unwrap(), written);
-    let json: serde_json::Value = serde_json::from_str(&network_json(&config.network).unwrap()).unwrap();
+    let json: serde_json::Value = serde_json::to_value(network_view(&config.network)).unwrap();
     assert_eq!(json["options"]["site"]["gateway"], "2001:db8::1");
 }
 

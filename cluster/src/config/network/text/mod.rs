@@ -34,15 +34,11 @@ pub fn network_toml(network: &Network) -> Result<String, toml::ser::Error> {
     toml::to_string(&text(network))
 }
 
-/// The same as JSON, together with what the store assigned: the version, and the server DUID of each relationship.
-///
-/// # Errors
-/// None in practice: every value has a JSON form.
-pub fn network_json(network: &Network) -> Result<String, serde_json::Error> {
+/// The same for programs, together with what the store assigned: the version, and the server DUID of each relationship.
+#[must_use]
+pub fn network_view(network: &Network) -> impl Serialize + use<> {
     let duids = network.relationships.iter().map(|r| (r.name.clone(), r.server_duid.to_string()));
-    let stored =
-        StoredNetworkText { version: network.version, server_duids: duids.collect(), file: text(network) };
-    serde_json::to_string_pretty(&stored)
+    StoredNetworkText { version: network.version, server_duids: duids.collect(), file: text(network) }
 }
 
 #[derive(Serialize)]

@@ -1,0 +1,69 @@
+//! Whether a call that found no leader may be made again.
+
+use std::error::Error;
+
+use tonic::{Code, ConnectError, Status};
+
+/// How the answers of a node begin while it waits for a leader. Released nodes tell this by words alone.
+const NO_LEADER: [&str; 3] =
+    ["no store node leads", "the store's leader changes", "the store nodes did not agree in time"];
+/// What a node says if a change may have been made.
+const IN_DOUBT: &str = "look before asking again";
+
+/// What one round over the nodes has met.
+#[derive(Debug, Default)]
+pub(super) struct Signs {
+    no_leader: bool,
+    is_barred: bool,
+}
+
+impl Signs {
+    /// A node named another as the leader.
+    pub(super) fn note_referral(&mut self) {
+        self.no_leader = true;
+    }
+
+    /// A node did not do it, or was not heard.
+    pub(super) fn note(&mut self, status: &Status) {
+        let mut causes = std::iter::successors(status.source(), |cause| (*cause).source());
+        if causes.any(|cause| cause.is::<ConnectError>()) {
+            return;
+        }
+        // A status from a node has no source. If the call broke off, the node may have acted on it. A refusal is final.
+        let is_answer = status.source().is_none() && status.code() == Code::Unavailable;
+        self.is_barred |= !is_answer || status.message().contains(IN_DOUBT);
+        self.no_leader |= NO_LEADER.iter().any(|words| status.message().starts_with(words));
+    }
+
+    /// Whether an election seems under way, and nothing was done for certain.
+    pub(super) fn allow_another_round(&self) -> bool {
+        self.no_leader && !self.is_barred
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_is_made_again_only_in_an_election_and_if_nothing_was_done() {
+        let again = |met: &[&Status]| {
+            let mut signs = Signs::default();
+            met.iter().for_each(|status| signs.note(status));
+            signs.allow_another_round()
+        };
+        let election = Status::unavailable("no store node leads at the moment: try again in a second");
+        let dead = Status::from_error(Box::new(ConnectError("refused".into())));
+        let no_quorum = Status::unavailable("1 of 3 store nodes answers, 2 are needed; missing: a, b");
+        assert!(again(&[&dead, &election, &no_quorum]));
+        assert!(!again(&[&dead, &no_quorum]));
+        for doubt in [
+            Status::unavailable("whether this was done is not known: look before asking again"),
+            Status::permission_denied("role viewer may not do this"),
+            Status::deadline_exceeded("no answer within 10 s"),
+            Status::from_error(Box::new(std::io::Error::from(std::io::ErrorKind::ConnectionReset))),
+        ] {
+            assert!(!again(&[&doubt, &election]), "{doubt}");
+        }
+    }
+}

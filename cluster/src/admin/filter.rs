@@ -1,0 +1,152 @@
+//! `--filter`: chooses the rows of a list by the fields of their JSON form.
+
+use clap::Args;
+use leasehold_proto::words::did_you_mean;
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::exit::{ExitKind, Failure};
+
+/// The conditions that a row must meet, all of them.
+#[derive(Args, Debug)]
+pub(super) struct RowFilter {
+    /// Of a list, only rows with FIELD=VALUE, FIELD!=VALUE or FIELD~PART; may be repeated. The fields are those of
+    /// --output json.
+    #[arg(long = "filter", global = true, value_name = "CONDITION", value_parser = Condition::parse)]
+    conditions: Vec<Condition>,
+}
+
+#[derive(Clone, Debug)]
+struct Condition {
+    /// A field, and the fields inside it.
+    path: Vec<String>,
+    test: Test,
+    /// In small letters.
+    value: String,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Test {
+    Is,
+    IsNot,
+    Contains,
+}
+
+impl RowFilter {
+    pub(super) fn is_empty(&self) -> bool {
+        self.conditions.is_empty()
+    }
+
+    /// Whether a row is to be shown. Fails if a condition names a field that the row does not have.
+    pub(super) fn keeps(&self, row: &impl Serialize) -> Result<bool, Failure> {
+        if self.is_empty() {
+            return Ok(true);
+        }
+        let row = serde_json::to_value(row).map_err(|error| Failure::new(ExitKind::Other, error))?;
+        // Every condition is tried, so that a wrong field is refused even if another condition leaves no row.
+        self.conditions.iter().try_fold(true, |all, condition| Ok(condition.holds(&row)? && all))
+    }
+
+    /// The rows that are to be shown.
+    pub(super) fn kept<V: Serialize>(&self, rows: impl IntoIterator<Item = V>) -> Result<Vec<V>, Failure> {
+        let judged = |row: V| self.keeps(&row).map(|is_kept| is_kept.then_some(row)).transpose();
+        rows.into_iter().filter_map(judged).collect()
+    }
+}
+
+impl Condition {
+    fn parse(text: &str) -> Result<Self, String> {
+        let (field, rest) = text.split_at(text.find(['=', '!', '~']).unwrap_or(0));
+        let mut tests = [("=", Test::Is), ("!=", Test::IsNot), ("~", Test::Contains)].into_iter();
+        match tests.find_map(|(sign, test)| Some((test, rest.strip_prefix(sign)?))) {
+            Some((test, value)) if !field.trim().is_empty() => Ok(Self {
+                path: field.trim().split('.').map(str::to_owned).collect(),
+                test,
+                value: value.trim().to_lowercase(),
+            }),
+            _ => Err("write FIELD=VALUE, FIELD!=VALUE or FIELD~PART, as state=active".to_owned()),
+        }
+    }
+
+    fn holds(&self, row: &Value) -> Result<bool, Failure> {
+        let field = &self.path[0];
+        if row.get(field).is_none() {
+            let known: Vec<&str> =
+                row.as_object().iter().flat_map(|row| row.keys()).map(|key| &**key).collect();
+            let hint = did_you_mean(field, known.iter().copied());
+            let message =
+                format!("--filter: this list has no field `{field}`{hint}\nIts fields: {}", known.join(", "));
+            return Err(Failure::new(ExitKind::Usage, message));
+        }
+        let is = |spelling: &str| spelling == self.value;
+        Ok(match self.test {
+            Test::Is => any(row, &self.path, &is),
+            Test::IsNot => !any(row, &self.path, &is),
+            Test::Contains => any(row, &self.path, &|spelling| spelling.contains(&self.value)),
+        })
+    }
+}
+
+/// Whether a value at the end of the path passes the test. Values are spelt as in JSON, and as in the tables.
+fn any(value: &Value, path: &[String], test: &dyn Fn(&str) -> bool) -> bool {
+    match (value, path) {
+        (Value::Array(items), _) if !items.is_empty() => items.iter().any(|item| any(item, path, test)),
+        (Value::Object(fields), [field, rest @ ..]) => {
+            any(fields.get(field).unwrap_or(&Value::Null), rest, test)
+        }
+        (Value::Null | Value::Array(_), _) | (_, [_, ..]) => test(""),
+        (Value::Bool(true), []) => test("true") || test("yes"),
+        (Value::Bool(false), []) => test("false") || test("no"),
+        (Value::String(text), []) => test(&text.to_lowercase()),
+        (other, []) => test(&other.to_string().to_lowercase()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn names(conditions: &[&str]) -> Result<String, Failure> {
+        let rows = [
+            json!({ "name": "a", "state": "ACTIVE", "live": true, "host": null, "shares": [{ "free": 4 }, { "free": 0 }] }),
+            json!({ "name": "b", "state": "FREE", "live": false, "host": "x=y", "shares": [] }),
+        ];
+        let conditions = conditions.iter().map(|text| Condition::parse(text).unwrap()).collect();
+        Ok(RowFilter { conditions }.kept(&rows)?.iter().filter_map(|row| row["name"].as_str()).collect())
+    }
+
+    #[test]
+    fn rows_are_chosen_by_their_fields() {
+        for (conditions, kept) in [
+            (&[][..], "ab"),
+            (&["state=active"], "a"),
+            (&["state=act"], ""),
+            (&["state!=active"], "b"),
+            (&["state~E"], "ab"),
+            (&["state~E", "live=no"], "b"),
+            (&["live=true"], "a"),
+            (&["host="], "a"),
+            (&["host=x=y"], "b"),
+            (&["shares.free=0"], "a"),
+            (&["shares.free!=0"], "b"),
+            (&["shares="], "b"),
+        ] {
+            assert_eq!(names(conditions).unwrap(), kept, "{conditions:?}");
+        }
+    }
+
+    #[test]
+    fn a_wrong_condition_is_refused_and_the_fields_are_named() {
+        let failure = names(&["name=nobody", "stat=active"]).unwrap_err();
+        assert_eq!(failure.kind, ExitKind::Usage);
+        assert!(
+            failure.message.ends_with("`state`?\nIts fields: host, live, name, shares, state"),
+            "{failure}"
+        );
+        for text in ["", "state", "=a", "state!a", "~a"] {
+            assert!(Condition::parse(text).is_err(), "{text}");
+        }
+    }
+}

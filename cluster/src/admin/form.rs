@@ -1,0 +1,90 @@
+//! The forms in which commands print: tables for people, JSON and YAML for programs.
+
+use clap::ValueEnum;
+use serde::Serialize;
+
+use crate::exit::{ExitKind, Failure};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Output {
+    /// For people.
+    #[value(alias = "human")]
+    Table,
+    /// For programs; field names are stable.
+    Json,
+    /// The same fields as YAML.
+    Yaml,
+}
+
+impl Output {
+    /// An answer that is all that a command prints.
+    pub(crate) fn whole<V: Serialize>(
+        self,
+        view: &V,
+        table: impl FnOnce(&V) -> String,
+    ) -> Result<String, Failure> {
+        match self {
+            Self::Table => Ok(table(view)),
+            Self::Json => json(view),
+            Self::Yaml => yaml(view),
+        }
+    }
+
+    /// One of several answers in a row: a line of JSON, or a document of YAML.
+    pub(crate) fn one_of_many<V: Serialize>(
+        self,
+        view: &V,
+        table: impl FnOnce(&V) -> String,
+    ) -> Result<String, Failure> {
+        match self {
+            Self::Table => Ok(table(view)),
+            Self::Json => serde_json::to_string(view).map_err(|error| unwritten("JSON", &error)),
+            Self::Yaml => Ok(format!("---\n{}", yaml(view)?)),
+        }
+    }
+}
+
+pub(crate) fn json(view: &impl Serialize) -> Result<String, Failure> {
+    serde_json::to_string_pretty(view).map_err(|error| unwritten("JSON", &error))
+}
+
+/// The library quotes all that a reader of YAML 1.1 would take for something else than text.
+fn yaml(view: &impl Serialize) -> Result<String, Failure> {
+    // Without blocks each value is on one line, for grep, and no line end at the end of the text is part of a value.
+    let options = serde_saphyr::ser_options! { prefer_block_scalars: false };
+    let text =
+        serde_saphyr::to_string_with_options(view, options).map_err(|error| unwritten("YAML", &error))?;
+    Ok(text.trim_end_matches('\n').to_owned())
+}
+
+fn unwritten(form: &str, error: &dyn std::error::Error) -> Failure {
+    Failure::new(ExitKind::Other, format!("cannot write {form}: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn text_that_yaml_1_1_would_read_as_something_else_is_quoted() {
+        for text in
+            ["no", "On", "y", "1:20", "0001", "00030001", "1e3", "0x1f", "2026-03-01", "~", "", "a: b"]
+        {
+            let written = yaml(&json!({ text: text })).unwrap().replace('\'', "\"");
+            assert_eq!(written, format!("\"{text}\": \"{text}\""));
+        }
+        assert_eq!(yaml(&json!(["fe-a", 7, null, true])).unwrap(), "- fe-a\n- 7\n- null\n- true");
+        assert_eq!(yaml(&json!([])).unwrap(), "[]");
+        assert_eq!(yaml(&json!(["a\n\u{1b}[2J"])).unwrap(), r#"- "a\n\e[2J""#);
+    }
+
+    #[test]
+    fn answers_in_a_row_can_be_told_apart() {
+        let written = |output: Output| output.one_of_many(&json!({ "a": [1] }), |_| "table".into()).unwrap();
+        assert_eq!(written(Output::Json), r#"{"a":[1]}"#);
+        assert_eq!(written(Output::Yaml), "---\na:\n- 1");
+        assert_eq!(Output::from_str("human", false), Ok(Output::Table));
+    }
+}

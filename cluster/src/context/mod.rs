@@ -1,0 +1,176 @@
+//! `leasehold context`: names for the profiles of several clusters, and which of them commands go to.
+
+mod folder;
+
+use std::io::Write;
+
+use clap::{Args, Subcommand};
+use leasehold_proto::tls::SecurityConfig;
+use serde::Serialize;
+
+use crate::admin::table::{table, text};
+use crate::admin::{Output, ProfileSource, StoreArguments};
+use crate::config::AdminProfile;
+use crate::exit::{ExitKind, Failure};
+use crate::output;
+pub(crate) use folder::Contexts;
+use folder::VARIABLE;
+
+/// Arguments of `leasehold context`.
+#[derive(Args, Debug)]
+pub(crate) struct ContextCommand {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Give a name to a profile (-c), or to store nodes and certificates (--store).
+    Add {
+        /// The name: small letters, digits, `-` and `.`.
+        name: String,
+        #[command(flatten)]
+        store: StoreArguments,
+    },
+    /// Have commands go to this context from now on.
+    Use {
+        /// Its name.
+        #[arg(required_unless_present = "none")]
+        context: Option<String>,
+        /// Use no context, but /etc/leasehold/admin.toml.
+        #[arg(long, conflicts_with = "context")]
+        none: bool,
+    },
+    /// All contexts. The one in use has a star.
+    List {
+        /// How to print.
+        #[arg(long, value_enum, default_value_t = Output::Table)]
+        output: Output,
+    },
+    /// One context: its profile, store nodes and certificate.
+    Show {
+        /// Its name [default: the one in use].
+        context: Option<String>,
+        /// How to print.
+        #[arg(long, value_enum, default_value_t = Output::Table)]
+        output: Output,
+    },
+    /// Forget a context. Certificates stay, and so does a profile that -c named.
+    Remove {
+        /// Its name.
+        context: String,
+    },
+}
+
+/// The JSON form, whose field names are stable.
+#[derive(Serialize)]
+struct ContextView {
+    name: String,
+    in_use: bool,
+    profile: String,
+    store: Vec<String>,
+    certificate: Option<String>,
+    /// Why the profile cannot be read.
+    problem: Option<String>,
+}
+
+pub(crate) fn run(command: &ContextCommand) -> Result<(), Failure> {
+    let contexts = Contexts::of_user()?;
+    output::print(match &command.action {
+        Action::Add { name, store } => add(&contexts, name, store)?,
+        Action::Use { context, .. } => choose(&contexts, context.as_deref())?,
+        Action::List { output } => {
+            let views: Result<Vec<_>, _> =
+                contexts.names().iter().map(|name| view(&contexts, name)).collect();
+            output.whole(&views?, |views| rows(views))?
+        }
+        Action::Show { context, output } => {
+            let none = || Failure::new(ExitKind::Other, "no context is in use: see `leasehold context list`");
+            let name = context.clone().or(Contexts::chosen()?).ok_or_else(none)?;
+            output.whole(&view(&contexts, &name)?, facts)?
+        }
+        Action::Remove { context } => {
+            contexts.remove(context)?;
+            if contexts.current()?.as_ref() == Some(context) {
+                format!("Removed context {context}. {}", choose(&contexts, None)?)
+            } else {
+                format!("Removed context {context}.")
+            }
+        }
+    })
+}
+
+fn add(contexts: &Contexts, name: &str, store: &StoreArguments) -> Result<String, Failure> {
+    let Some(source) = store.given_source() else {
+        let message =
+            "say where the cluster is: give a profile with -c FILE, or --store with --ca, --cert and --key";
+        return Err(Failure::new(ExitKind::Usage, message));
+    };
+    // A wrong profile or certificate is refused now, and not at the first use.
+    store.access()?;
+    if let ProfileSource::File(profile) = source {
+        contexts.add(name, |file| std::os::unix::fs::symlink(std::path::absolute(profile)?, file))?;
+    } else {
+        let mut profile = store.profile()?;
+        let other = |error: &dyn std::error::Error| Failure::new(ExitKind::Other, error);
+        if let SecurityConfig::Tls(files) = &mut profile.security {
+            for path in [&mut files.ca, &mut files.cert, &mut files.key].into_iter().chain(&mut files.crl) {
+                *path = std::path::absolute(&*path).map_err(|error| other(&error))?;
+            }
+        }
+        let text = profile.to_toml().map_err(|error| other(&error))?;
+        contexts.add(name, |file| std::fs::File::create_new(file)?.write_all(text.as_bytes()))?;
+    }
+    Ok(format!("Added context {name}. `leasehold context use {name}` has commands go there."))
+}
+
+fn choose(contexts: &Contexts, name: Option<&str>) -> Result<String, Failure> {
+    name.map(|name| contexts.profile(name)).transpose()?;
+    contexts.set_current(name)?;
+    if let Some(other) = Contexts::chosen()?.filter(|chosen| Some(chosen.as_str()) != name) {
+        output::tell(format_args!(
+            "warning: in this shell commands go to `{other}` until you unset {VARIABLE}"
+        ));
+    }
+    Ok(name
+        .map_or_else(|| "No context is in use.".to_owned(), |name| format!("Commands go to context {name}.")))
+}
+
+fn view(contexts: &Contexts, name: &str) -> Result<ContextView, Failure> {
+    let file = contexts.profile(name)?;
+    let profile = AdminProfile::load(&file);
+    Ok(ContextView {
+        name: name.to_owned(),
+        in_use: Contexts::chosen()?.as_deref() == Some(name),
+        profile: file.display().to_string(),
+        store: profile.as_ref().map(|profile| profile.store.clone()).unwrap_or_default(),
+        certificate: match &profile {
+            Ok(AdminProfile { security: SecurityConfig::Tls(files), .. }) => {
+                Some(files.cert.display().to_string())
+            }
+            _ => None,
+        },
+        problem: profile.err().map(|errors| errors.to_string()),
+    })
+}
+
+fn rows(views: &[ContextView]) -> String {
+    let mut rows = table(["", "context", "store", "profile"]);
+    for view in views {
+        let store = if view.problem.is_some() { "cannot be read".to_owned() } else { view.store.join(" ") };
+        rows.add_row([if view.in_use { "*" } else { "" }, &view.name, &store, &view.profile]);
+    }
+    text(&rows)
+}
+
+fn facts(view: &ContextView) -> String {
+    let facts = [
+        ("context", Some(format!("{}{}", view.name, if view.in_use { " (in use)" } else { "" }))),
+        ("profile", Some(view.profile.clone())),
+        ("store", view.problem.is_none().then(|| view.store.join(" "))),
+        ("certificate", view.certificate.clone()),
+        ("problem", view.problem.clone()),
+    ];
+    let lines = facts.into_iter().filter_map(|(what, value)| Some(format!(" {what:<11}  {}", value?)));
+    lines.collect::<Vec<_>>().join("\n")
+}

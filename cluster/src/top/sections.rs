@@ -1,0 +1,128 @@
+//! The tables of `top`, as text. In each the rows that need a look come first, since a screen may hold only some.
+
+use std::cmp::Reverse;
+
+use leasehold_proto::time::span_words;
+use leasehold_proto::v1;
+
+use super::board::Board;
+use crate::admin::table::session;
+
+/// The cells of a pool's bar.
+const BAR_LEN: u128 = 10;
+/// From this fill on the store calls a pool nearly full.
+const NEARLY_FULL_PERCENT: u128 = 95;
+
+pub(super) struct Section {
+    pub(super) header: &'static [&'static str],
+    /// Whether the row needs a look, and its cells.
+    pub(super) rows: Vec<(bool, Vec<String>)>,
+}
+
+pub(super) fn all(board: &Board) -> [Section; 4] {
+    [relationships(&board.look.status), frontends(board), pools(&board.look.pools), events(board)]
+}
+
+fn alarms_first(header: &'static [&'static str], rows: impl Iterator<Item = (bool, Vec<String>)>) -> Section {
+    let mut rows: Vec<_> = rows.collect();
+    rows.sort_by_key(|(is_alarm, _)| !is_alarm);
+    Section { header, rows }
+}
+
+fn relationships(status: &v1::StatusAnswer) -> Section {
+    let row = |pair: &v1::RelationshipStatus| {
+        let partners = format!("{} {}", pair.primary, pair.secondary);
+        let since = if pair.since_ms == 0 { dash() } else { age(status, pair.since_ms) };
+        (
+            pair.state != "NORMAL",
+            vec![pair.name.clone(), pair.state.clone(), partners, since, pair.reason.clone()],
+        )
+    };
+    alarms_first(
+        &["relationship", "state", "partners", "for", "reason"],
+        status.relationships.iter().map(row),
+    )
+}
+
+fn frontends(board: &Board) -> Section {
+    let row = |frontend: &v1::FrontendInfo| {
+        let state = match session(frontend) {
+            "current" if !frontend.live => "not heard",
+            "current" if !frontend.links_down.is_empty() => "link down",
+            "current" => "live",
+            other => other,
+        };
+        let mut cells = vec![frontend.name.clone(), state.to_owned()];
+        cells.extend(match board.rates(frontend) {
+            Some(rates) => {
+                let [half, most] = rates.waits_us.map(wait);
+                [rates.messages.to_string(), rates.answers.to_string(), half, most]
+            }
+            None => std::array::from_fn(|_| dash()),
+        });
+        cells.push(if frontend.live { frontend.dirty_leases.to_string() } else { dash() });
+        let activity =
+            frontend.activity.as_ref().filter(|told| frontend.live && !told.reserve_pool.is_empty());
+        cells.push(activity.map_or_else(dash, |told| {
+            let lasts = told.reserve_lasts_ms.map(|ms| format!(", {}", span_words(ms))).unwrap_or_default();
+            format!("{} {}{lasts}", count(told.reserve.into()), told.reserve_pool)
+        }));
+        (state != "live", cells)
+    };
+    let header = &["frontend", "state", "in/s", "out/s", "wait 50%", "wait 99%", "dirty", "reserve"];
+    alarms_first(header, board.look.frontends.iter().map(row))
+}
+
+fn pools(pools: &[v1::PoolInfo]) -> Section {
+    let number = |octets: &[u8]| <[u8; 16]>::try_from(octets).map_or(0, u128::from_be_bytes);
+    let row = |pool: &v1::PoolInfo| {
+        let is_free = |state| matches!(state, v1::LeaseState::Free | v1::LeaseState::FreeBackup);
+        let used: u128 =
+            pool.leases.iter().filter(|of| !is_free(of.state())).map(|of| u128::from(of.count)).sum();
+        let size = number(&pool.slots);
+        let percent = (used * 100).checked_div(size).unwrap_or(0).min(100);
+        let bar: String =
+            (0..BAR_LEN).map(|at| if at < percent * BAR_LEN / 100 { '█' } else { '·' }).collect();
+        let fill = if pool.retired { "retired".to_owned() } else { format!("{bar} {percent:>3}%") };
+        let counts = [used, size, number(&pool.free), number(&pool.closed)].map(count);
+        (percent, [pool.name.clone(), fill].into_iter().chain(counts).collect::<Vec<_>>())
+    };
+    let mut rows: Vec<_> = pools.iter().map(row).collect();
+    rows.sort_by_key(|(percent, _)| Reverse(*percent));
+    let rows = rows.into_iter().map(|(percent, cells)| (percent >= NEARLY_FULL_PERCENT, cells));
+    Section { header: &["pool", "fill", "in use", "of", "not granted", "closed"], rows: rows.collect() }
+}
+
+fn events(board: &Board) -> Section {
+    let row = |event: &v1::EventInfo| {
+        let what = if event.reason.is_empty() {
+            event.what.clone()
+        } else {
+            format!("{}: {}", event.what, event.reason)
+        };
+        let ago = age(&board.look.status, event.at_ms);
+        (event.alarm, vec![event.number.to_string(), ago, event.subject.clone(), what])
+    };
+    Section { header: &["event", "ago", "about", "what"], rows: board.events.iter().map(row).collect() }
+}
+
+fn age(status: &v1::StatusAnswer, at_ms: u64) -> String {
+    span_words(status.cluster_time_ms.saturating_sub(at_ms).max(1000))
+}
+
+fn wait(step_us: Option<u64>) -> String {
+    match step_us {
+        None => dash(),
+        Some(u64::MAX) => "longer".to_owned(),
+        Some(us) => format!("≤{:?}", std::time::Duration::from_micros(us)),
+    }
+}
+
+/// A pool may have 2^64 addresses, and a screen has no room for their digits.
+fn count(count: u128) -> String {
+    if count < 100_000_000 { count.to_string() } else { format!("{count:.1e}") }
+}
+
+fn dash() -> String {
+    "-".to_owned()
+}
