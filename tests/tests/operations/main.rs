@@ -4,7 +4,9 @@
 
 mod backup;
 mod certificates;
+mod command_line;
 mod history;
 mod logs;
 mod monitoring;
 mod site;
+mod terminal;
