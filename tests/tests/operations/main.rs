@@ -5,9 +5,11 @@
 mod api;
 mod backup;
 mod certificates;
+mod command_line;
 mod growing;
 mod history;
 mod late_majority;
 mod logs;
 mod monitoring;
 mod site;
+mod terminal;
