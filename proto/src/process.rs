@@ -1,4 +1,6 @@
-//! What a process tells the store's leader of itself: its version, and what needs a person.
+//! What a process tells the store's leader of itself: its version, clock and authorities, and what needs a person.
+
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::tls::Security;
 use crate::v1::ProcessInfo;
@@ -12,26 +14,45 @@ const FIRST_VERSION: &str = "0.1.0";
 const PROBLEMS_MAX: usize = 8;
 const PROBLEM_CHARS_MAX: usize = 500;
 const VERSION_CHARS_MAX: usize = 32;
+const AUTHORITIES_MAX: usize = 16;
+const AUTHORITY_CHARS_MAX: usize = 200;
 
 impl ProcessInfo {
     /// This process. The caller adds the problems that only it knows of.
     #[must_use]
     pub fn own(security: &Security) -> Self {
-        Self { version: VERSION.to_owned(), problems: security.expiry_warning().into_iter().collect() }
+        let material = security.material();
+        Self {
+            version: VERSION.to_owned(),
+            problems: security.expiry_warning().into_iter().collect(),
+            unix_ms: unix_ms(),
+            authority: material.as_ref().and_then(|own| own.authority()).unwrap_or_default().to_owned(),
+            trusted: material.as_ref().map(|own| own.trusted().to_vec()).unwrap_or_default(),
+        }
     }
 
     /// What another process said, cut to a bounded length. `None`: it says nothing, so it is of the first release.
     #[must_use]
     pub fn heard(said: Option<&Self>) -> Self {
         let Some(said) = said else {
-            return Self { version: FIRST_VERSION.to_owned(), problems: Vec::new() };
+            return Self { version: FIRST_VERSION.to_owned(), ..Self::default() };
         };
         let cut = |text: &str, max| text.chars().filter(|c| !c.is_control()).take(max).collect();
         Self {
             version: cut(&said.version, VERSION_CHARS_MAX),
             problems: said.problems.iter().take(PROBLEMS_MAX).map(|p| cut(p, PROBLEM_CHARS_MAX)).collect(),
+            unix_ms: said.unix_ms,
+            authority: cut(&said.authority, AUTHORITY_CHARS_MAX),
+            trusted: said.trusted.iter().take(AUTHORITIES_MAX).map(|a| cut(a, AUTHORITY_CHARS_MAX)).collect(),
         }
     }
+}
+
+/// The time of day on this machine, in milliseconds since 1970.
+#[must_use]
+pub fn unix_ms() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// The numbers of a version, by which releases are ordered.
@@ -46,8 +67,14 @@ mod tests {
 
     #[test]
     fn the_words_of_another_process_are_bounded_and_releases_are_ordered_by_number() {
-        let said = ProcessInfo { version: "1\n".repeat(99), problems: vec!["x".repeat(999); 99] };
+        let said = ProcessInfo {
+            version: "1\n".repeat(99),
+            problems: vec!["x".repeat(999); 99],
+            trusted: vec!["x".repeat(999); 99],
+            ..ProcessInfo::default()
+        };
         let heard = ProcessInfo::heard(Some(&said));
+        assert_eq!(heard.trusted, vec!["x".repeat(200); 16]);
         assert_eq!((heard.version, heard.problems), ("1".repeat(32), vec!["x".repeat(500); 8]));
         assert!(release_order(&ProcessInfo::heard(None).version) < release_order(VERSION));
         assert!(release_order("0.9.1") < release_order("0.10.0"));

@@ -24,6 +24,7 @@ use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, RootCertStore, ServerConfig};
 use serde::{Deserialize, Serialize};
+use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::error::{TlsError, explain};
 use super::pem::{explain_pem, pem_text};
@@ -59,6 +60,8 @@ pub struct TlsFiles {
 pub struct Material {
     facts: CertificateFacts,
     certificates: Vec<CertificateDer<'static>>,
+    authority: Option<String>,
+    trusted: Vec<String>,
     own: Arc<SingleCertAndKey>,
     roots: Arc<RootCertStore>,
     chain: Arc<dyn ClientCertVerifier>,
@@ -80,16 +83,45 @@ impl Material {
             .map_err(|source| TlsError::Identity { path: files.cert.clone(), source })?;
         check_chain(files, &roots, &provider, &certificates, &facts)?;
         let known: Vec<_> = authorities.iter().chain(&certificates[1..]).collect();
-        let chain = revocation::verifier(&files.ca, files.crl.as_deref(), &known, &roots, &provider)?;
+        let (chain, covered) =
+            revocation::verifier(&files.ca, files.crl.as_deref(), &known, &roots, &provider)?;
+        let trusted = covered.iter().filter_map(|known| Some(parsed(known)?.subject().to_string())).collect();
+        let authority = match &certificates[..] {
+            [own] => parsed(own).map(|own| own.issuer().to_string()),
+            _ => None,
+        };
         let own = Arc::new(SingleCertAndKey::from(load_key(files, certificates.clone(), &provider)?));
         let server = server_config(&facts.identity, &own, &chain, &provider)?;
-        Ok(Self { facts, certificates, own, roots, chain, provider, server: Arc::new(server) })
+        Ok(Self {
+            facts,
+            certificates,
+            authority,
+            trusted,
+            own,
+            roots,
+            chain,
+            provider,
+            server: Arc::new(server),
+        })
     }
 
     /// The identity in our certificate.
     #[must_use]
     pub const fn identity(&self) -> &Identity {
         &self.facts.identity
+    }
+
+    /// The subject of the authority that signed our certificate. `None` if an intermediate did.
+    #[must_use]
+    pub fn authority(&self) -> Option<&str> {
+        self.authority.as_deref()
+    }
+
+    /// The subjects of the authorities whose certificates we accept. If there are revocation lists, an authority counts
+    /// only with its list.
+    #[must_use]
+    pub fn trusted(&self) -> &[String] {
+        &self.trusted
     }
 
     /// First second of our certificate's validity, Unix time.
@@ -155,6 +187,10 @@ impl Material {
         config.resumption = Resumption::disabled();
         Ok(config)
     }
+}
+
+fn parsed(certificate: &[u8]) -> Option<X509Certificate<'_>> {
+    X509Certificate::from_der(certificate).ok().map(|(_, parsed)| parsed)
 }
 
 fn setup(error: &rustls::Error) -> TlsError {

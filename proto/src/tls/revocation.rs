@@ -24,21 +24,26 @@ use super::error::TlsError;
 use super::material::{CRL, content, items};
 use super::verify::signatures_by;
 
+/// A verifier, and the authorities whose certificates it can accept.
+type Covering<'k> = (Arc<dyn ClientCertVerifier>, Vec<&'k CertificateDer<'k>>);
+
 /// Makes the verifier for the chain, dates, use and, if there is a file of lists, revocation. `known` has certificates
 /// of authorities whose lists the file may have.
-pub(super) fn verifier(
+pub(super) fn verifier<'k>(
     ca: &Path,
     crl: Option<&Path>,
-    known: &[&CertificateDer<'_>],
+    known: &[&'k CertificateDer<'k>],
     roots: &Arc<RootCertStore>,
     provider: &Arc<CryptoProvider>,
-) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
+) -> Result<Covering<'k>, TlsError> {
     let builder = || WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider));
     let Some(path) = crl else {
-        return builder().build().map_err(|e| content(super::material::CA, ca, &e));
+        return Ok((builder().build().map_err(|e| content(super::material::CA, ca, &e))?, known.to_vec()));
     };
     let lists: Vec<CertificateRevocationListDer<'_>> = items(CRL, path, "X509 CRL")?;
-    if !lists.iter().any(|list| known.iter().any(|authority| is_signed_by(list, authority, provider))) {
+    let mut covered = known.to_vec();
+    covered.retain(|authority| lists.iter().any(|list| is_signed_by(list, authority, provider)));
+    if covered.is_empty() {
         let detail = format!(
             "it is of an authority that is not in {}: copy the crl.pem that lies beside this cluster's ca.pem",
             ca.display()
@@ -53,9 +58,9 @@ pub(super) fn verifier(
     let first = each.next().ok_or_else(|| content(CRL, path, &"it holds no X509 CRL"))?;
     let others: Vec<_> = each.collect();
     if others.is_empty() {
-        return Ok(first);
+        return Ok((first, covered));
     }
-    Ok(Arc::new(EachList { first, others }))
+    Ok((Arc::new(EachList { first, others }), covered))
 }
 
 /// Whether the authority with this certificate signed a list. Another authority may have the same name.

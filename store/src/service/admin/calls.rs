@@ -54,6 +54,7 @@ impl Admin for AdminService {
             reservations: reserved.all,
             reservations_waiting: reserved.waiting,
             fixed_leases: reserved.leased,
+            processes: super::processes::heard(&replica, processes, &self.name),
         }))
     }
 

@@ -1,18 +1,39 @@
-//! Warnings about what processes say of themselves: their own problems, and releases that do not belong together.
+//! What processes say of themselves, and warnings about it: their own problems, and releases that do not belong together.
 
 use super::super::replica::Replica;
 use super::words::listed;
-use leasehold_proto::process::release_order;
-use leasehold_proto::v1::ProcessInfo;
+use leasehold_proto::identity::Role;
+use leasehold_proto::process::{release_order, unix_ms};
+use leasehold_proto::v1::{HeardProcess, ProcessInfo};
 use std::collections::BTreeMap;
 
 /// Processes by their names.
 pub(in crate::service) type Processes = BTreeMap<String, ProcessInfo>;
 
+fn frontends_heard(replica: &Replica) -> Processes {
+    let heard = replica.frontend_processes.iter().filter(|(name, _)| replica.hub.is_heard(name));
+    heard.map(|(name, process)| (name.to_string(), process.clone())).collect()
+}
+
+/// The store nodes, and the frontends that are heard. The clock of this node, `own`, is read now: a disk that hangs can
+/// hold up what a node says of itself.
+pub(super) fn heard(replica: &Replica, mut nodes: Processes, own: &str) -> Vec<HeardProcess> {
+    if let Some(own) = nodes.get_mut(own) {
+        own.unix_ms = unix_ms();
+    }
+    let of = |role: Role, processes: Processes| {
+        processes.into_iter().map(move |(name, info)| HeardProcess {
+            role: role.to_string(),
+            name,
+            info: Some(info),
+        })
+    };
+    of(Role::Store, nodes).chain(of(Role::Frontend, frontends_heard(replica))).collect()
+}
+
 /// The warnings about the store nodes, and about the frontends that are heard.
 pub(super) fn warnings(replica: &Replica, nodes: &Processes) -> Vec<String> {
-    let heard = replica.frontend_processes.iter().filter(|(name, _)| replica.hub.is_heard(name));
-    let frontends: Processes = heard.map(|(name, process)| (name.to_string(), process.clone())).collect();
+    let frontends = frontends_heard(replica);
     let all = nodes.iter().chain(&frontends);
     let problems =
         all.flat_map(|(name, process)| process.problems.iter().map(move |p| format!("{name}: {p}")));
@@ -50,7 +71,8 @@ mod tests {
     #[test]
     fn a_mix_of_releases_is_told_with_what_to_upgrade_next() {
         let of = |name: &str, versions: [&str; 2]| -> Processes {
-            let process = |version: &str| ProcessInfo { version: version.to_owned(), problems: Vec::new() };
+            let process =
+                |version: &str| ProcessInfo { version: version.to_owned(), ..ProcessInfo::default() };
             (1..).zip(versions).map(|(n, version)| (format!("{name}{n}"), process(version))).collect()
         };
         let told =
