@@ -7,28 +7,25 @@
 //! Certificates are valid from the day before they are made, because a node's wall clock may be behind. No private key
 //! is printed or logged (SEC-07).
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use leasehold_proto::identity::{Identity, Role, check_name};
-use leasehold_proto::tls::{TlsFiles, certificate_facts, explain_pem};
+use leasehold_proto::tls::{TlsFiles, explain_pem};
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
     IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, SanType, date_time_ymd,
 };
-use rustls::RootCertStore;
-use rustls::crypto::ring;
-use rustls::server::WebPkiClientVerifier;
+use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, UnixTime};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
+use super::bundle::Bundle;
 use super::error::CertsError;
-use super::files::{PUBLIC, SECRET, read, replace_for, write_set};
+use super::files::{PUBLIC, SECRET, failed, read, write_set};
 use super::list::Revocations;
 
 /// Seconds of a day.
@@ -43,10 +40,14 @@ pub(super) const MAX_DAYS: u32 = 7300;
 /// How long before its making a certificate begins to be valid.
 const BACKDATE_SECS: i64 = DAY_SECS;
 
-const CA_FILE: &str = "ca.pem";
-const KEY_FILE: &str = "ca.key";
-const CRL_FILE: &str = "crl.pem";
-const ISSUED_FOLDER: &str = "issued";
+pub(super) const CA_FILE: &str = "ca.pem";
+pub(super) const KEY_FILE: &str = "ca.key";
+/// The key of the new authority of a rotation, until it issues.
+pub(super) const NEXT_KEY_FILE: &str = "next.key";
+/// The key of the old authority from then on. It still signs its revocation list.
+pub(super) const OLD_KEY_FILE: &str = "old.key";
+pub(super) const CRL_FILE: &str = "crl.pem";
+pub(super) const ISSUED_FOLDER: &str = "issued";
 
 /// When a certificate is valid, Unix time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,10 +89,11 @@ pub struct Issued {
 /// An authority that can sign.
 #[derive(Debug)]
 pub struct CertificateAuthority {
-    dir: PathBuf,
+    pub(super) dir: PathBuf,
     cluster: String,
-    certificate: CertificateDer<'static>,
-    issuer: Issuer<'static, KeyPair>,
+    /// Its name in certificates and revocation lists.
+    pub(super) subject: String,
+    pub(super) issuer: Issuer<'static, KeyPair>,
 }
 
 impl CertificateAuthority {
@@ -101,20 +103,13 @@ impl CertificateAuthority {
     /// [`CertsError`]: a bad cluster name, or files of an authority that are there already.
     pub fn create(dir: &Path, cluster: &str) -> Result<Self, CertsError> {
         check_name("cluster name", cluster)?;
-        let validity = Validity::days(MAX_DAYS)?;
         let key = KeyPair::generate()?;
-        // Part of the key's identifier, so that verifiers and people can tell two authorities of one cluster apart.
-        let mark = CertificateParams::default().key_identifier(&key);
-        let mark: String = mark.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
-        let mut params = params(validity, &format!("leasehold certificate authority {mark}"), cluster);
-        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let (secret, certificate) = (key.serialize_pem(), params.self_signed(&key)?);
-        let list = Revocations::default().sign(&Issuer::new(params, key))?;
+        let secret = key.serialize_pem();
+        let (certificate, list) = self_signed(cluster, key)?;
         fs::create_dir_all(dir).map_err(|source| CertsError::File { path: dir.to_owned(), source })?;
         write_set(&[
             (&dir.join(KEY_FILE), &secret, SECRET),
-            (&dir.join(CA_FILE), &certificate.pem(), PUBLIC),
+            (&dir.join(CA_FILE), &certificate, PUBLIC),
             (&dir.join(CRL_FILE), &list, PUBLIC),
         ])?;
         Self::open(dir)
@@ -125,30 +120,20 @@ impl CertificateAuthority {
     /// # Errors
     /// [`CertsError`]: no authority there, or files that are not usable.
     pub fn open(dir: &Path) -> Result<Self, CertsError> {
-        let (ca_file, key_file) = (dir.join(CA_FILE), dir.join(KEY_FILE));
-        if !ca_file.exists() {
-            return Err(CertsError::NoAuthority { dir: dir.to_owned() });
-        }
-        let certificate = first_certificate(&ca_file)?;
-        let (cluster, public_key) = with_parsed(&ca_file, &certificate, |parsed| {
-            let cluster = parsed.subject().iter_organization().next().and_then(|o| o.as_str().ok());
-            (cluster.unwrap_or_default().to_owned(), parsed.public_key().subject_public_key.data.to_vec())
-        })?;
-        check_name("cluster name", &cluster)?;
-        let data =
-            fs::metadata(&key_file).map_err(|source| CertsError::File { path: key_file.clone(), source })?;
-        let mode = data.permissions().mode() & 0o777;
-        if mode & 0o007 != 0 {
-            return Err(CertsError::KeyExposed { path: key_file, mode });
-        }
-        let unusable =
-            |detail: &str| CertsError::Content { path: key_file.clone(), detail: detail.to_owned() };
-        let key = KeyPair::from_pem(&read(&key_file)?).map_err(|_| unusable("it holds no private key"))?;
-        if key.public_key_raw() != public_key {
-            return Err(unusable("it does not belong to the ca.pem beside it"));
-        }
-        let issuer = Issuer::from_ca_cert_der(&certificate, key)?;
-        Ok(Self { dir: dir.to_owned(), cluster, certificate, issuer })
+        Self::with_key(dir, KEY_FILE)
+    }
+
+    /// Opens the authority whose key has this name in the folder. During a rotation there are two.
+    pub(super) fn with_key(dir: &Path, name: &str) -> Result<Self, CertsError> {
+        let (authorities, key_file) = (Bundle::of_authority(dir)?, dir.join(name));
+        let key = read_key(&key_file)?;
+        let Some(own) = authorities.of_key(&key) else {
+            let detail = "it does not belong to the ca.pem beside it".to_owned();
+            return Err(CertsError::Content { path: key_file, detail });
+        };
+        check_name("cluster name", &own.cluster)?;
+        let issuer = Issuer::from_ca_cert_der(&CertificateDer::from(&own.der[..]), key)?;
+        Ok(Self { dir: dir.to_owned(), cluster: own.cluster.clone(), subject: own.authority.clone(), issuer })
     }
 
     /// The cluster that this authority signs for.
@@ -198,7 +183,7 @@ impl CertificateAuthority {
             crl: Some(self.crl_file()),
         };
         write_set(&[(&files.key, &key.serialize_pem(), SECRET), (&files.cert, &certificate.pem(), PUBLIC)])?;
-        let not_kept = self.keep_copy(&identity, &certificate);
+        let not_kept = self.keep_copy(&identity, certificate.der(), &certificate.pem());
         Ok(Issued { identity, files, not_kept })
     }
 
@@ -225,112 +210,54 @@ impl CertificateAuthority {
 
     /// Keeps a copy, by which a certificate can be revoked even if its file is lost or stolen. Returns why it could not.
     /// That is no error, since the authority's folder may be read-only.
-    pub(super) fn keep_copy(&self, holder: &Identity, certificate: &Certificate) -> Option<String> {
+    pub(super) fn keep_copy(&self, holder: &Identity, der: &CertificateDer<'_>, pem: &str) -> Option<String> {
         let copies = self.dir.join(ISSUED_FOLDER);
         let keep = || {
-            let serial = with_parsed(&copies, certificate.der(), |parsed| parsed.raw_serial_as_string())?;
+            let serial = with_parsed(&copies, der, |parsed| parsed.raw_serial_as_string())?;
             let copy =
                 copies.join(format!("{}-{}-{}.pem", holder.role(), holder.name(), serial.replace(':', "")));
             fs::create_dir_all(&copies)
                 .map_err(|source| CertsError::File { path: copies.clone(), source })?;
-            write_set(&[(&copy, &certificate.pem(), PUBLIC)])
+            if copy.exists() { Ok(()) } else { write_set(&[(&copy, pem, PUBLIC)]) }
         };
         keep().err().map(|error| error.to_string())
     }
+}
 
-    /// The files of all copies.
-    pub(super) fn copies(&self) -> Result<Vec<PathBuf>, CertsError> {
-        let dir = self.dir.join(ISSUED_FOLDER);
-        match fs::read_dir(&dir).and_then(Iterator::collect::<Result<Vec<_>, _>>) {
-            Err(source) if source.kind() != io::ErrorKind::NotFound => {
-                Err(CertsError::File { path: dir, source })
-            }
-            copies => Ok(copies.unwrap_or_default().iter().map(fs::DirEntry::path).collect()),
+/// The files of all copies in an authority's folder.
+pub(super) fn copies(dir: &Path) -> Result<Vec<PathBuf>, CertsError> {
+    let dir = dir.join(ISSUED_FOLDER);
+    match fs::read_dir(&dir).and_then(Iterator::collect::<Result<Vec<_>, _>>) {
+        Err(source) if source.kind() != io::ErrorKind::NotFound => {
+            Err(CertsError::File { path: dir, source })
         }
+        copies => Ok(copies.unwrap_or_default().iter().map(fs::DirEntry::path).collect()),
     }
+}
 
-    pub(super) fn revocations(&self) -> Result<Revocations, CertsError> {
-        let path = self.crl_file();
-        Revocations::parse(&read(&path)?).map_err(|detail| CertsError::Content { path, detail })
-    }
+/// The certificate of an authority with this key, and its first revocation list, as PEM.
+pub(super) fn self_signed(cluster: &str, key: KeyPair) -> Result<(String, String), CertsError> {
+    // Part of the key's identifier, so that verifiers and people can tell two authorities of one cluster apart.
+    let mark = CertificateParams::default().key_identifier(&key);
+    let mark: String = mark.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
+    let name = format!("leasehold certificate authority {mark}");
+    let mut params = params(Validity::days(MAX_DAYS)?, &name, cluster);
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    let certificate = params.self_signed(&key)?.pem();
+    Ok((certificate, Revocations::default().sign(&Issuer::new(params, key))?))
+}
 
-    /// Puts a certificate of this authority on the revocation list, and with it all that were renewed for its key. Returns
-    /// whose it was.
-    ///
-    /// # Errors
-    /// [`CertsError`]: not ours, revoked already, or a list that cannot be read or replaced.
-    pub fn revoke(&self, path: &Path) -> Result<Identity, CertsError> {
-        let certificate = first_certificate(path)?;
-        let facts = certificate_facts(&certificate)?;
-        self.check_ours(path, &certificate, facts.not_after_unix_secs)?;
-        // The lock keeps two revocations at the same time from losing an entry.
-        let guard = File::open(self.key_file()).and_then(|file| file.lock().map(|()| file));
-        let _guard = guard.map_err(|source| CertsError::File { path: self.key_file(), source })?;
-        let (mut list, mut is_new) = (self.revocations()?, false);
-        for file in self.of_same_key(path)? {
-            is_new |= with_parsed(&file, &first_certificate(&file)?, |parsed| list.add(parsed.raw_serial()))?;
-        }
-        if !is_new {
-            let identity = Box::new(facts.identity);
-            return Err(CertsError::AlreadyRevoked { path: path.to_owned(), identity });
-        }
-        replace_for(&self.crl_file(), &list.sign(&self.issuer)?, PUBLIC, None)?;
-        Ok(facts.identity)
+/// Reads the key of an authority.
+pub(super) fn read_key(path: &Path) -> Result<KeyPair, CertsError> {
+    let mode = fs::metadata(path).map_err(failed(path))?.permissions().mode() & 0o777;
+    if mode & 0o007 != 0 {
+        return Err(CertsError::KeyExposed { path: path.to_owned(), mode });
     }
-
-    /// Revokes all certificates of a holder that have a copy here and have not expired. Returns the holder and the
-    /// copies' files.
-    ///
-    /// # Errors
-    /// [`CertsError::NotIssued`], or as [`Self::revoke`].
-    pub fn revoke_all(&self, role: Role, name: &str) -> Result<(Identity, Vec<PathBuf>), CertsError> {
-        let identity = Identity::new(self.cluster.as_str(), role, name)?;
-        let dir = self.dir.join(ISSUED_FOLDER);
-        let is_theirs = |path: &PathBuf| {
-            let facts = first_certificate(path).ok().and_then(|copy| certificate_facts(&copy).ok());
-            facts.is_some_and(|f| f.identity == identity && f.not_after_unix_secs >= now_unix_secs())
-        };
-        let list = self.revocations()?;
-        let mut revoked = Vec::new();
-        for path in self.copies()?.into_iter().filter(is_theirs) {
-            if with_parsed(&path, &first_certificate(&path)?, |parsed| list.contains(parsed.raw_serial()))? {
-                continue;
-            }
-            match self.revoke(&path) {
-                // It may have gone with another one of its key.
-                Ok(_) | Err(CertsError::AlreadyRevoked { .. }) => revoked.push(path),
-                Err(error) => return Err(error),
-            }
-        }
-        match revoked.is_empty() {
-            true => Err(CertsError::NotIssued { dir, identity: Box::new(identity) }),
-            false => Ok((identity, revoked)),
-        }
-    }
-
-    /// Checks that our key signed a certificate, as of its last second, so that expired ones can be revoked, too.
-    pub(super) fn check_ours(
-        &self,
-        path: &Path,
-        certificate: &CertificateDer<'static>,
-        not_after_unix_secs: i64,
-    ) -> Result<(), CertsError> {
-        let not_ours = || CertsError::NotOurs { path: path.to_owned(), dir: self.dir.clone() };
-        let mut roots = RootCertStore::empty();
-        roots.add(self.certificate.clone()).map_err(|_| not_ours())?;
-        let provider = Arc::new(ring::default_provider());
-        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider)
-            .build()
-            .map_err(|_| not_ours())?;
-        verifier
-            .verify_client_cert(
-                certificate,
-                &[],
-                UnixTime::since_unix_epoch(since_epoch(not_after_unix_secs)),
-            )
-            .map(|_| ())
-            .map_err(|_| not_ours())
-    }
+    KeyPair::from_pem(&read(path)?).map_err(|_| CertsError::Content {
+        path: path.to_owned(),
+        detail: "it holds no private key".to_owned(),
+    })
 }
 
 fn params(validity: Validity, common_name: &str, cluster: &str) -> CertificateParams {

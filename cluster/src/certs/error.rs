@@ -87,6 +87,28 @@ pub enum CertsError {
         /// The holder that was named.
         identity: Box<Identity>,
     },
+    /// A key cannot be replaced by one of the same owner.
+    #[error("a new {} would have another owner or group, and shut its holder out: run this as root", path.display())]
+    Owner {
+        /// The key file.
+        path: PathBuf,
+    },
+    /// The authority that signed a certificate is still trusted, but cannot sign any more.
+    #[error("the authority that signed {} has no key in {}, so it can neither revoke nor renew that certificate: drop that authority, by `leasehold certs rotate`", path.display(), dir.display())]
+    NoKey {
+        /// The certificate file.
+        path: PathBuf,
+        /// The authority's folder.
+        dir: PathBuf,
+    },
+    /// A step of a rotation was asked for before its turn.
+    #[error("this step comes later: run `leasehold certs rotate {first} --dir {}` first", dir.display())]
+    TooEarly {
+        /// The step that is due.
+        first: &'static str,
+        /// The authority's folder.
+        dir: PathBuf,
+    },
     /// The certificate library failed.
     #[error("cannot make the certificate: {0}")]
     Make(#[from] rcgen::Error),

@@ -3,9 +3,9 @@
 //! A file appears whole or not at all, has the right permissions from its first byte, and is never overwritten by
 //! accident.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, Metadata, OpenOptions, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
 use leasehold_proto::tls::pem_text;
@@ -50,25 +50,74 @@ fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), CertsError> {
     })
 }
 
-/// Replaces a file in one step, so readers see either the old or the new version. `owner`: its user and group.
-pub(super) fn replace_for(
-    path: &Path,
-    text: &str,
-    mode: u32,
-    owner: Option<(u32, u32)>,
-) -> Result<(), CertsError> {
-    let mut beside = path.as_os_str().to_owned();
-    beside.push(".new");
-    let beside = PathBuf::from(beside);
-    // A run that was killed may have left one.
-    let _ = fs::remove_file(&beside);
-    write_new(&beside, text, mode)?;
-    if let Some((user, group)) = owner {
-        // Only root may give a file away. The umask must not take the node's right to read it.
-        let _ = std::os::unix::fs::chown(&beside, Some(user), Some(group));
-        let _ = fs::set_permissions(&beside, std::os::unix::fs::PermissionsExt::from_mode(mode));
+/// Replaces a file in one step, so readers see either the old or the new version. It keeps its owner and mode.
+pub(super) fn replace(path: &Path, text: &str) -> Result<(), CertsError> {
+    Draft::of(path, text)?.put_in_place()
+}
+
+/// The next content of a file, written beside it.
+pub(super) struct Draft {
+    beside: PathBuf,
+    file: PathBuf,
+    /// Only root may give a file away.
+    has_owner: bool,
+}
+
+impl Draft {
+    /// For a file that is there, with its owner and mode. A node may read it through a link, and as another user.
+    pub(super) fn of(path: &Path, text: &str) -> Result<Self, CertsError> {
+        let file = fs::canonicalize(path).map_err(failed(path))?;
+        let was = fs::metadata(&file).map_err(failed(path))?;
+        Self::like(file, text, Some(&was))
     }
-    fs::rename(&beside, path).map_err(|source| CertsError::File { path: path.to_owned(), source })
+
+    /// For any file, with the owner and mode of `model`. Without one, only this user can read it.
+    pub(super) fn like(file: PathBuf, text: &str, model: Option<&Metadata>) -> Result<Self, CertsError> {
+        let beside = file.with_added_extension("new");
+        // A run that was killed may have left one.
+        let _ = fs::remove_file(&beside);
+        write_new(&beside, text, SECRET)?;
+        let mut draft = Self { beside, file, has_owner: true };
+        if let Some(model) = model {
+            draft.has_owner = chown(&draft.beside, Some(model.uid()), Some(model.gid())).is_ok();
+            let mode = Permissions::from_mode(model.mode() & 0o777);
+            fs::set_permissions(&draft.beside, mode).map_err(failed(&draft.beside))?;
+        }
+        Ok(draft)
+    }
+
+    /// For a key: with another owner it would shut its holder out.
+    pub(super) fn need_owner(self) -> Result<Self, CertsError> {
+        if self.has_owner { Ok(self) } else { Err(CertsError::Owner { path: self.file.clone() }) }
+    }
+
+    pub(super) fn put_in_place(self) -> Result<(), CertsError> {
+        rename(&self.beside, &self.file)
+    }
+}
+
+impl Drop for Draft {
+    fn drop(&mut self) {
+        // It is gone if it was put in place.
+        let _ = fs::remove_file(&self.beside);
+    }
+}
+
+/// Renames a file for good: after a crash, no later change is there without this one.
+pub(super) fn rename(from: &Path, to: &Path) -> Result<(), CertsError> {
+    fs::rename(from, to).map_err(failed(to))?;
+    let folder = to.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    File::open(folder).and_then(|folder| folder.sync_all()).map_err(failed(folder))
+}
+
+/// Keeps other commands from changing an authority's folder, until the result is dropped.
+pub(super) fn lock(dir: &Path) -> Result<File, CertsError> {
+    File::open(dir).and_then(|folder| folder.lock().map(|()| folder)).map_err(failed(dir))
+}
+
+/// Makes the error of a file out of the system's answer.
+pub(super) fn failed(path: &Path) -> impl Fn(io::Error) -> CertsError {
+    move |source| CertsError::File { path: path.to_owned(), source }
 }
 
 /// Reads a PEM file in any encoding that editors save. Octets that are not text cannot belong to a PEM item.

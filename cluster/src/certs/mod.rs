@@ -1,15 +1,19 @@
-//! `leasehold certs`: making, renewing and revoking the certificates of a cluster.
+//! `leasehold certs`: making, renewing, revoking and rotating the certificates of a cluster.
 //!
 //! Has the command line and what it prints, such as the `[tls]` table that a node needs. Certificates are made in
 //! `authority` and verified in `leasehold_proto::tls`.
 //!
-//! No file is overwritten except a certificate that is renewed, and the revocation list, which only grows. Keys have mode 0600.
+//! No file is overwritten except a certificate that is renewed, the revocation list, which only grows, and what a
+//! rotation replaces. New keys have mode 0600.
 
 mod authority;
+mod bundle;
 mod error;
 mod files;
 mod list;
 mod renewal;
+mod revocation;
+mod rotate;
 mod show;
 
 #[cfg(test)]
@@ -22,6 +26,7 @@ use leasehold_proto::identity::Role;
 use leasehold_proto::tls::TlsFiles;
 
 pub use authority::{CertificateAuthority, DEFAULT_DAYS, Issued, Validity};
+pub(crate) use bundle::authority_until_unix_secs;
 pub use error::CertsError;
 pub use show::inspect;
 
@@ -96,6 +101,9 @@ enum CertsAction {
         #[arg(long, requires = "role")]
         name: Option<String>,
     },
+    /// Replace the authority and all certificates while the cluster serves, in three steps.
+    #[command(subcommand)]
+    Rotate(rotate::Step),
 }
 
 impl From<CertsError> for Failure {
@@ -149,6 +157,7 @@ Next, for each node and person: leasehold certs issue --dir {} --role store|fron
             "A node reads its new certificate within seconds, without a restart. If it runs on another machine, copy the file there."
                 .to_owned()
         }
+        CertsAction::Rotate(step) => return rotate::run(&step),
         CertsAction::Show { file } => inspect(&file)?,
         CertsAction::Revoke { dir, file, role, name } => {
             let authority = CertificateAuthority::open(&dir)?;
