@@ -10,7 +10,7 @@ use clap::{Parser, Subcommand};
 
 use crate::exit::{EXIT_CODES_HELP, ExitKind, Failure};
 use crate::{
-    admin, bench, certs, commands, config, demo, export, import, init, load, output, routes, shadow,
+    admin, bench, certs, commands, config, demo, doctor, export, import, init, load, output, routes, shadow,
 };
 
 /// The arguments of the `leasehold` program.
@@ -47,11 +47,13 @@ enum Command {
     Config(config::ConfigCommand),
     /// Look into a running cluster, and change its network configuration.
     Admin(admin::AdminCommand),
+    /// Check this machine's nodes and the cluster, and say how to mend what is wrong.
+    Doctor(doctor::DoctorCommand),
     /// Follow the delegated prefixes and their next hops, and keep a router's routes right.
     Routes(routes::RoutesCommand),
     /// Generate DHCPv6 clients, check every answer, measure.
     Load(load::LoadCommand),
-    /// Make, renew and revoke certificates.
+    /// Make, renew, revoke and rotate certificates.
     Certs(certs::CertsCommand),
     /// Print the completions for a shell.
     Completions {
@@ -100,6 +102,7 @@ pub fn run(cli: Cli) -> Result<(), Failure> {
         Command::Bench(command) => bench::run(&command),
         Command::Config(command) => config::run(&command),
         Command::Admin(command) => admin::run(command),
+        Command::Doctor(command) => doctor::run(&command),
         Command::Routes(command) => routes::run(&command),
         Command::Load(command) => load::run(command),
         Command::Certs(command) => certs::run(command),

@@ -20,7 +20,7 @@ pub enum ExitKind {
     Refused = 5,
     /// `leasehold load` saw a wrong answer, or an address or prefix promised to two clients at once.
     Judged = 6,
-    /// `leasehold admin status --check` found something that needs a person.
+    /// `leasehold admin status --check`, `doctor` or `certs rotate` found something that needs a person.
     NeedsPerson = 7,
     /// The reader of the output has gone (`… | head -1`). The process ends by SIGPIPE, which shells report as 141.
     Unread = 141,
@@ -28,8 +28,8 @@ pub enum ExitKind {
 
 /// For `--help`: what each exit code means.
 pub const EXIT_CODES_HELP: &str = "Exit codes: 0 done; 1 other failure; 2 usage; 3 configuration error; 4 cannot \
-reach the store or the frontend; 5 refused by the store; 6 load: wrong answer or double promise; 7 status --check: \
-something needs a person";
+reach the store or the frontend; 5 refused by the store; 6 load: wrong answer or double promise; 7 status --check, \
+doctor, certs rotate: something needs a person";
 
 /// A command's failure, in words for people.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

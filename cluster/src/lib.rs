@@ -14,6 +14,7 @@ pub mod cli;
 pub mod commands;
 pub mod config;
 pub mod demo;
+mod doctor;
 pub mod exit;
 pub mod export;
 pub mod import;

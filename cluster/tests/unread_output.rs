@@ -114,6 +114,8 @@ fn commands_end_by_sigpipe_and_nodes_go_on() {
             "100ms",
         ],
         vec!["routes", "--once", "-c", &profile],
+        vec!["doctor", "-c", &profile],
+        vec!["certs", "rotate", "trust", "--dir", &pki],
         vec!["demo"],
         vec!["bench", "--runs", "1", "--duration", "1s", "--renewing-clients", "1"],
     ];

@@ -92,8 +92,13 @@ impl StoreAccess {
         Feed::new(&self.addresses, &self.security)
     }
 
+    /// The addresses that it was given.
+    pub(crate) fn addresses(&self) -> &[String] {
+        &self.addresses
+    }
+
     /// How it connects.
-    pub(super) fn security(&self) -> &Security {
+    pub(crate) fn security(&self) -> &Security {
         &self.security
     }
 

@@ -166,6 +166,19 @@ impl Drop for InterfaceWatchThread {
     }
 }
 
+/// What the kernel says of an interface, for a process other than the frontend: its state, and the groups that it needs
+/// and that nobody has joined there. `None` if the memberships cannot be read.
+#[must_use]
+pub fn look_at(config: &InterfaceConfig) -> (InterfaceState, Option<Vec<Ipv6Addr>>) {
+    let view = KernelView::read();
+    let index = if_nametoindex(config.name.as_str()).ok().and_then(NonZeroU32::new);
+    let missing = view.memberships.as_ref().map(|joined| {
+        let is_joined = |group: &Ipv6Addr| index.is_some_and(|index| joined.contains(&(index.get(), *group)));
+        groups(config).filter(|group| !is_joined(group)).collect()
+    });
+    (view.state(config, index), missing)
+}
+
 fn groups(config: &InterfaceConfig) -> impl Iterator<Item = Ipv6Addr> + use<> {
     let wanted = [ALL_RELAYS_AND_SERVERS, ALL_SERVERS].map(|group| config.hears(&group).then_some(group));
     wanted.into_iter().flatten()

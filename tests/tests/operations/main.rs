@@ -4,7 +4,9 @@
 
 mod backup;
 mod certificates;
+mod doctor;
 mod history;
 mod logs;
 mod monitoring;
+mod rotation;
 mod site;

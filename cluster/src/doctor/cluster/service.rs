@@ -1,0 +1,106 @@
+//! Judges what clients depend on: frontends that serve, pools with room, and ranges that are open.
+
+use std::collections::BTreeSet;
+
+use leasehold_proto::time::span_words;
+use leasehold_proto::v1;
+
+use crate::doctor::report::{Verdict, finding};
+
+pub(super) const ENLARGE: &str = "make the pool larger in the network file, or add one to its link, and run `leasehold admin network apply FILE`";
+
+pub(super) fn frontends(status: &v1::StatusAnswer, sessions: &[v1::FrontendInfo]) -> Vec<Verdict> {
+    if status.network_version == 0 {
+        return vec![finding(
+            "there is no network configuration",
+            "run `leasehold admin network apply FILE`",
+        )];
+    }
+    let mut verdicts =
+        vec![Verdict::Well(format!("relationships that are NORMAL: {}", status.relationships.len()))];
+    for r in status.relationships.iter().filter(|r| r.state != "NORMAL") {
+        let state = format!("{} is {}: {}", r.name, r.state, r.reason);
+        // Both pass by themselves.
+        if ["RECOVER", "UNKNOWN"].contains(&r.state.as_str()) {
+            verdicts.push(Verdict::Unchecked(format!("{state}; ask again in a moment")));
+            continue;
+        }
+        let remedy = |(name, is_live): (&String, bool)| {
+            if sessions.iter().any(|session| session.name == *name && session.draining) {
+                return Some(format!(
+                    "run `leasehold admin frontend undrain {name}` when the work on it is done"
+                ));
+            }
+            (!is_live && !name.is_empty()).then(|| {
+                format!(
+                    "run `leasehold doctor` on the machine of {name}. If the frontend does not run, `systemctl start leasehold-frontend`; if it does, leave it running and mend its way to the store"
+                )
+            })
+        };
+        let partners = [(&r.primary, r.primary_live), (&r.secondary, r.secondary_live)];
+        let remedies: Vec<String> = partners.into_iter().filter_map(remedy).collect();
+        let fallback = "`leasehold admin events` says what led to this; mend that".to_owned();
+        verdicts.push(finding(state, if remedies.is_empty() { fallback } else { remedies.join("\n") }));
+    }
+    if status.grants_held_until_ms > status.cluster_time_ms {
+        verdicts.push(finding(
+            "the cluster was founded anew, and new clients wait",
+            "start the frontends that `leasehold admin status` waits for; otherwise wait as long as it says",
+        ));
+    }
+    verdicts
+}
+
+fn count(octets: &[u8]) -> u128 {
+    <[u8; 16]>::try_from(octets).map_or(0, u128::from_be_bytes)
+}
+
+/// Pools with less than a tenth left, as in the alert `LeaseholdPoolNearlyFull`. The store warns only of fuller ones.
+pub(super) fn pools(answer: &v1::ListPoolsAnswer, warnings: &[String]) -> Vec<Verdict> {
+    let mut verdicts = vec![Verdict::Well("each has a tenth left, or more".to_owned())];
+    for pool in answer.pools.iter().filter(|pool| !pool.retired && !pool.renew_only) {
+        let taken = pool.leases.iter().filter(|leases| leases.state() != v1::LeaseState::Free);
+        let (taken, slots) = (taken.map(|leases| u128::from(leases.count)).sum::<u128>(), count(&pool.slots));
+        let is_told =
+            warnings.iter().any(|warning| warning.starts_with(&format!("pool {} is full", pool.name)));
+        if slots.saturating_sub(taken).saturating_mul(10) < slots && !is_told {
+            let problem = format!(
+                "pool {} is near its end: {taken} of {slots} are leased or not free again yet",
+                pool.name
+            );
+            verdicts.push(finding(problem, ENLARGE));
+        }
+    }
+    verdicts
+}
+
+/// Closed ranges open by themselves. They need a person if they are a tenth of their pool, or wait for one.
+pub(super) fn ranges(answer: &v1::ListPoolsAnswer, sessions: &[v1::FrontendInfo]) -> Vec<Verdict> {
+    // Only for these can an operator shorten the wait.
+    let unproven = sessions.iter().filter(|s| s.ranges_closed > 0 && !s.proven_gone && !s.declared_down);
+    let unproven: BTreeSet<&str> = unproven.map(|session| session.name.as_str()).collect();
+    let declare = unproven.iter().map(|name| {
+        format!(
+            "to open those of {name} sooner: stop it, run `leasehold admin frontend declare-down {name} --i-made-sure`, and start it again"
+        )
+    });
+    let wait = format!("wait; if the pool runs short meanwhile, {ENLARGE}");
+    let remedy = declare.chain([wait]).collect::<Vec<_>>().join("\n");
+    let closed: Vec<_> =
+        answer.pools.iter().filter(|pool| !pool.retired && count(&pool.closed) > 0).collect();
+    let mut verdicts = vec![Verdict::Well(match closed.len() {
+        0 => "none is closed".to_owned(),
+        pools => format!("pools of which less than a tenth is closed for a while: {pools}"),
+    })];
+    for pool in closed {
+        let (closed, slots) = (count(&pool.closed), count(&pool.slots));
+        let until = match pool.closed_last_ms {
+            u64::MAX => "until an operator acts".to_owned(),
+            _ if closed.saturating_mul(10) < slots => continue,
+            last => format!("for up to {}", span_words(last.saturating_sub(answer.cluster_time_ms))),
+        };
+        let problem = format!("{closed} of {slots} in pool {} are closed after a crash, {until}", pool.name);
+        verdicts.push(finding(problem, &remedy));
+    }
+    verdicts
+}

@@ -1,0 +1,72 @@
+//! `leasehold doctor`: checks the nodes of this machine and the cluster, and says how to mend what is wrong.
+//!
+//! [`node`] and [`cluster`] each gather facts first, and then judge them by pure functions. [`report`] collects and
+//! prints the verdicts. Nothing is changed, and no port is bound.
+
+mod certificate;
+mod cluster;
+mod node;
+mod report;
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+
+use crate::admin::{self, Output, StoreArguments};
+use crate::config::PACKAGE_FOLDER;
+use crate::exit::{ExitKind, Failure};
+use crate::output;
+use report::{Check, Report, Verdict};
+
+/// Arguments of `leasehold doctor`.
+#[derive(Args, Debug)]
+pub(crate) struct DoctorCommand {
+    /// Files of this machine's store node and frontend [default: store.toml and frontend.toml in /etc/leasehold].
+    #[arg(value_name = "FILE")]
+    files: Vec<PathBuf>,
+    #[command(flatten)]
+    store: StoreArguments,
+    /// How to print.
+    #[arg(long, value_enum, default_value_t = Output::Table)]
+    output: Output,
+    /// For the doctor itself: only measure the disk of this folder.
+    #[arg(long, hide = true, value_name = "FOLDER")]
+    measure_disk: Option<PathBuf>,
+}
+
+/// Runs `leasehold doctor`. It ends as `leasehold admin status --check` does.
+pub(crate) fn run(command: &DoctorCommand) -> Result<(), Failure> {
+    if let Some(folder) = &command.measure_disk {
+        return output::print(admin::json(&node::disk::measure(folder))?);
+    }
+    let mut files = command.files.clone();
+    if files.is_empty() {
+        files = ["store.toml", "frontend.toml"].map(|name| Path::new(PACKAGE_FOLDER).join(name)).into();
+        files.retain(|file| file.exists());
+    }
+    let (runtime, mut report) = (crate::cli::runtime()?, Report::default());
+    for file in &files {
+        runtime.block_on(node::examine(file, &mut report));
+    }
+    let unasked = match command.store.access() {
+        Ok(access) => runtime.block_on(cluster::examine(&access, &mut report)).err(),
+        Err(failure) if files.is_empty() => return Err(failure),
+        Err(failure) => {
+            let why = format!("clocks, quorum, versions, pools and ranges need a profile: {failure}");
+            report.add("cluster", Check::Reach, vec![Verdict::Unchecked(why)]);
+            // Most machines of nodes have no profile.
+            Some(failure).filter(|failure| failure.kind != ExitKind::Usage)
+        }
+    };
+    output::print(match command.output {
+        Output::Table => report.text(),
+        Output::Json => admin::json(&report)?,
+    })?;
+    match (unasked, report.findings.len()) {
+        (Some(failure), _) => Err(failure),
+        (None, 0) => Ok(()),
+        (None, count) => {
+            Err(Failure::new(ExitKind::NeedsPerson, format!("findings that need a person: {count}")))
+        }
+    }
+}

@@ -1,0 +1,8 @@
+# The doctor finds nothing on the healthy site, from outside and on a node's machine.
+
+page docs/operations/doctor.md desk
+look 'leasehold doctor' 'nothing needs a person'
+look '--output json' '"findings": \[\]'
+machine=dhcp1
+look frontend.toml 'joined on eth0'
+wait_until prints 'ok +store-1 +reach' on dhcp1 leasehold doctor
