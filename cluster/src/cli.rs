@@ -10,8 +10,8 @@ use clap::{Parser, Subcommand};
 
 use crate::exit::{EXIT_CODES_HELP, ExitKind, Failure};
 use crate::{
-    admin, bench, certs, commands, completion, config, context, demo, export, import, init, load, output,
-    routes, shadow, top,
+    admin, bench, certs, commands, completion, config, context, demo, doctor, export, import, init, load,
+    output, routes, shadow, top,
 };
 
 /// The arguments of the `leasehold` program.
@@ -52,11 +52,13 @@ enum Command {
     Top(top::TopCommand),
     /// Give names to clusters, and choose the one that commands go to.
     Context(context::ContextCommand),
+    /// Check this machine's nodes and the cluster, and say how to mend what is wrong.
+    Doctor(doctor::DoctorCommand),
     /// Follow the delegated prefixes and their next hops, and keep a router's routes right.
     Routes(routes::RoutesCommand),
     /// Generate DHCPv6 clients, check every answer, measure.
     Load(load::LoadCommand),
-    /// Make, renew and revoke certificates.
+    /// Make, renew, revoke and rotate certificates.
     Certs(certs::CertsCommand),
     /// Print the completions for a shell.
     Completions(completion::CompletionsCommand),
@@ -104,6 +106,7 @@ pub fn run(cli: Cli) -> Result<(), Failure> {
         Command::Admin(command) => admin::run(command),
         Command::Top(command) => top::run(&command),
         Command::Context(command) => context::run(&command),
+        Command::Doctor(command) => doctor::run(&command),
         Command::Routes(command) => routes::run(&command),
         Command::Load(command) => load::run(command),
         Command::Certs(command) => certs::run(command),

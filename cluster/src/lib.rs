@@ -16,6 +16,7 @@ mod completion;
 pub mod config;
 mod context;
 pub mod demo;
+mod doctor;
 pub mod exit;
 pub mod export;
 pub mod import;

@@ -116,6 +116,8 @@ fn commands_end_by_sigpipe_and_nodes_go_on() {
         vec!["routes", "--once", "-c", &profile],
         vec!["top", "--once", "-c", &profile],
         vec!["context", "list"],
+        vec!["doctor", "-c", &profile],
+        vec!["certs", "rotate", "trust", "--dir", &pki],
         vec!["demo"],
         vec!["bench", "--runs", "1", "--duration", "1s", "--renewing-clients", "1"],
     ];

@@ -1,4 +1,6 @@
-//! What a process tells the store's leader of itself: its version, and what needs a person.
+//! What a process tells the store's leader of itself: its version, clock and authorities, and what needs a person.
+
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::histogram::STEPS_US;
 use crate::tls::Security;
@@ -14,15 +16,21 @@ const PROBLEMS_MAX: usize = 8;
 const PROBLEM_CHARS_MAX: usize = 500;
 const VERSION_CHARS_MAX: usize = 32;
 const POOL_CHARS_MAX: usize = 100;
+const AUTHORITIES_MAX: usize = 16;
+const AUTHORITY_CHARS_MAX: usize = 200;
 
 impl ProcessInfo {
     /// This process. The caller adds the problems that only it knows of.
     #[must_use]
     pub fn own(security: &Security) -> Self {
+        let material = security.material();
         Self {
             version: VERSION.to_owned(),
             problems: security.expiry_warning().into_iter().collect(),
-            ..Self::default()
+            unix_ms: unix_ms(),
+            authority: material.as_ref().and_then(|own| own.authority()).unwrap_or_default().to_owned(),
+            trusted: material.as_ref().map(|own| own.trusted().to_vec()).unwrap_or_default(),
+            activity: None,
         }
     }
 
@@ -41,8 +49,18 @@ impl ProcessInfo {
                 reserve_pool: cut(&told.reserve_pool, POOL_CHARS_MAX),
                 ..*told
             }),
+            unix_ms: said.unix_ms,
+            authority: cut(&said.authority, AUTHORITY_CHARS_MAX),
+            trusted: said.trusted.iter().take(AUTHORITIES_MAX).map(|a| cut(a, AUTHORITY_CHARS_MAX)).collect(),
         }
     }
+}
+
+/// The time of day on this machine, in milliseconds since 1970.
+#[must_use]
+pub fn unix_ms() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// The numbers of a version, by which releases are ordered.
@@ -66,10 +84,13 @@ mod tests {
             version: "1\n".repeat(99),
             problems: vec!["x".repeat(999); 99],
             activity: Some(activity),
+            trusted: vec!["x".repeat(999); 99],
+            ..ProcessInfo::default()
         };
         let heard = ProcessInfo::heard(Some(&said));
         let activity = heard.activity.unwrap();
         assert_eq!((activity.answer_times.len(), activity.reserve_pool.len()), (16, 100));
+        assert_eq!(heard.trusted, vec!["x".repeat(200); 16]);
         assert_eq!((heard.version, heard.problems), ("1".repeat(32), vec!["x".repeat(500); 8]));
         assert!(release_order(&ProcessInfo::heard(None).version) < release_order(VERSION));
         assert!(release_order("0.9.1") < release_order("0.10.0"));
