@@ -29,7 +29,7 @@ WHOLE := nextest run --release --locked --workspace $(QUICKER) $(addprefix --tes
 # The rules can be switched off only in a build of its own, never in the program: tests/Cargo.toml says why. All members are
 # named, so that dependencies have the features that they have everywhere.
 SWITCHES := --locked --workspace --no-default-features --features leasehold-tests/sabotage --test sabotage
-BUILDING := build test unit whole manual alerts sabotage soak nemesis moving neighbours fuzz lint bench dist-program
+BUILDING := build test unit whole manual alerts sabotage soak nemesis moving neighbours administering fuzz lint bench dist-program
 
 .PHONY: help demo deb tarball package-test clean tools report $(BUILDING)
 help:
@@ -45,6 +45,7 @@ help:
 	@echo "make nemesis  real processes under faults, for NEMESIS_SECS seconds (600) or NEMESIS_ROUNDS, from NEMESIS_SEED; needs root"
 	@echo "make moving  MOVED_LEASES (100000) from Kea with a file and PostgreSQL, fewer with MariaDB, and back; from dhcpd; the shadow; needs root"
 	@echo "make neighbours  names in BIND, Knot and PowerDNS, leasequeries, routes through BIRD and FRR, with figures; needs root"
+	@echo "make administering  the store grown under load, a million leases paged, watches, doctor, calls and roles, with figures; needs root"
 	@echo "make fuzz    codec, engine and configuration under libFuzzer, FUZZ_SECS seconds (3600) each"
 	@echo "make build   the leasehold command, in $(LEASEHOLD)"
 	@echo "make bench   packet path, state machine, a whole cluster under load, Replies with the store away"
@@ -157,6 +158,12 @@ moving: build
 neighbours: build
 	@scripts/setup.sh test
 	cargo test --release --locked --workspace --test neighbours -- --nocapture --test-threads 1
+
+administering: tools
+	@scripts/setup.sh test
+	@scripts/rocksdb.sh
+	LEASEHOLD_GROWING_RATE=2000 LEASEHOLD_PAGED_LEASES=1000000 LEASEHOLD_LEADERS_KILLED=10 \
+		cargo $(WHOLE) --no-capture -E 'binary(operations) & test(/^(api|growing|doctor)::/)'
 
 fuzz:
 	scripts/fuzz.sh $(FUZZ_SECS)

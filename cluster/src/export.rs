@@ -137,6 +137,9 @@ async fn ask(access: &StoreAccess) -> Result<(v1::Network, Vec<v1::LeaseInfo>), 
 fn lifetime(lease: &Lease, info: &v1::LeaseInfo, network: &v1::Network) -> Option<(u32, u64)> {
     let ends = match lease.state {
         LeaseState::Active => lease.valid_until,
+        LeaseState::Abandoned if info.quarantine_until_ms > 0 => {
+            ClusterTime::from_millis(info.quarantine_until_ms)
+        }
         LeaseState::Abandoned => {
             let pool = network.pools.iter().find(|pool| pool.name == info.pool_name);
             let quarantine = pool.map_or(86_400, |pool| pool.decline_quarantine_secs);

@@ -75,7 +75,7 @@ pub(super) async fn act(command: &AdminCommand, access: &StoreAccess, after: u64
         let answer = access.call(async |mut store| store.list_audit(request).await).await?;
         views.extend(answer.records.into_iter().map(view));
         if !answer.more {
-            return print(command, &views, |views| words(views));
+            return print(command, &command.filter.kept(views)?, |views| words(views));
         }
     }
 }

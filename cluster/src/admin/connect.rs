@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 
 use leasehold_proto::feed::Feed;
 use leasehold_proto::tls::{ExpectedServer, Security, TlsError, channel, connector, endpoint};
-use leasehold_proto::v1;
 use leasehold_proto::v1::admin_client::AdminClient;
 use tokio::task::JoinSet;
 use tonic::transport::Channel;

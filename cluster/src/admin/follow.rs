@@ -17,7 +17,7 @@ use super::connect::{AdminError, StoreAccess};
 use super::following::{Following, Piece};
 use super::history::moment;
 use super::view::{self, JsonRecord, prefix_text, some};
-use super::{AdminCommand, Output, client, hex};
+use super::{AdminCommand, client, hex};
 use crate::exit::{ExitKind, Failure};
 use crate::output::{self, harmless};
 
@@ -102,12 +102,10 @@ impl Contact {
 }
 
 fn print(command: &AdminCommand, record: &impl Serialize, words: &str) -> Result<(), Failure> {
-    match command.output {
-        Output::Table => output::print(harmless(words)),
-        Output::Json => {
-            output::print(serde_json::to_string(record).map_err(|e| Failure::new(ExitKind::Other, e))?)
-        }
+    if !command.filter.keeps(record)? {
+        return Ok(());
     }
+    output::print(command.output.one_of_many(record, |_| harmless(words))?)
 }
 
 pub(super) async fn run(
@@ -164,7 +162,8 @@ async fn pools(command: &AdminCommand, access: &StoreAccess) -> Result<String, F
                 ("id", pool.id.into()),
                 ("removed", true.into()),
             ]);
-            print(command, &record, &format!("{}  removed", pool.name))?;
+            // It lacks most fields that a filter may name.
+            output::print(command.output.one_of_many(&record, |_| format!("{}  removed", pool.name))?)?;
         }
     }
 }

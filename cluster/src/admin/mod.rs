@@ -18,6 +18,7 @@ pub mod following;
 mod form;
 mod history;
 mod hosts;
+mod leases;
 mod members;
 mod names;
 mod network;
@@ -101,20 +102,7 @@ async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Fai
                 .extend(access.security().expiry_warning().map(|warning| format!("this profile: {warning}")));
             if *check { check::report(command, &status) } else { print(command, &status, table::status) }
         }
-        Action::Leases(filter) => {
-            let request = v1::ListLeasesRequest {
-                stale,
-                link: filter.link.clone().unwrap_or_default(),
-                pool: filter.pool.clone().unwrap_or_default(),
-                duid: filter.duid.as_ref().map(|duid| duid.as_bytes().to_vec()).unwrap_or_default(),
-                state: filter.state.map_or(0, |state| state as i32),
-                limit: filter.limit,
-            };
-            let leases = access.leases(&request).await?;
-            let views = command.filter.kept(leases.iter().map(view::LeaseView::of))?;
-            tell_if(views.is_empty(), client::hint(filter.duid.as_ref()));
-            print(command, &views, |views| table::leases(views))
-        }
+        Action::Leases(filter) => leases::list(command, access, filter).await,
         Action::Lease { action: Some(LeaseAction::Free { address, .. }), .. } => {
             let request =
                 v1::FreeLeaseRequest { address: address.0.octets().to_vec(), prefix_length: address.1 };

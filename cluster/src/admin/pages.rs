@@ -21,22 +21,25 @@ impl Pages {
     /// As [`StoreAccess::call`]. The list cannot go on at another node.
     pub async fn next(&mut self) -> Result<Option<v1::PageLeasesAnswer>, AdminError> {
         let Some(request) = self.request.take() else { return Ok(None) };
-        let page = self.access.call(async |mut store| match store.page_leases(request.clone()).await {
-            // The first release has only the stream.
-            Err(status) if status.code() == Code::Unimplemented => {
-                let mut stream =
-                    store.list_leases(request.selection.clone().unwrap_or_default()).await?.into_inner();
-                let mut leases = Vec::new();
-                while let Some(lease) = stream.message().await? {
-                    leases.push(lease);
+        let selection = request.selection.clone().unwrap_or_default();
+        let page = self.access.call(async |mut store| {
+            // A client has few leases, and the stream need not wait for others' lists. The first release has no pages.
+            if selection.duid.is_empty() {
+                match store.page_leases(request.clone()).await {
+                    Err(status) if status.code() == Code::Unimplemented => {}
+                    answer => return answer,
                 }
-                Ok(Response::new(v1::PageLeasesAnswer {
-                    total: leases.len() as u64,
-                    leases,
-                    ..Default::default()
-                }))
             }
-            answer => answer,
+            let mut stream = store.list_leases(selection.clone()).await?.into_inner();
+            let mut leases = Vec::new();
+            while let Some(lease) = stream.message().await? {
+                leases.push(lease);
+            }
+            Ok(Response::new(v1::PageLeasesAnswer {
+                total: leases.len() as u64,
+                leases,
+                ..Default::default()
+            }))
         });
         let page = page.await?;
         if !page.next_page_token.is_empty() {
@@ -62,12 +65,18 @@ impl StoreAccess {
     /// All selected leases.
     ///
     /// # Errors
-    /// As [`Pages::next`].
+    /// As [`StoreAccess::call`]. A list that breaks off is begun anew, once.
     pub async fn leases(&self, selection: &v1::ListLeasesRequest) -> Result<Vec<v1::LeaseInfo>, AdminError> {
-        let (mut pages, mut leases) = (self.pages(selection), Vec::new());
-        while let Some(page) = pages.next().await? {
-            leases.extend(page.leases);
+        let (mut pages, mut leases, mut is_repeat) = (self.pages(selection), Vec::new(), false);
+        loop {
+            match pages.next().await {
+                Ok(Some(page)) => leases.extend(page.leases),
+                Ok(None) => return Ok(leases),
+                Err(_) if !is_repeat && !leases.is_empty() => {
+                    (pages, leases, is_repeat) = (self.pages(selection), Vec::new(), true)
+                }
+                Err(error) => return Err(error),
+            }
         }
-        Ok(leases)
     }
 }

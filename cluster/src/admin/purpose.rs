@@ -29,11 +29,12 @@ impl Purpose {
             | Action::Frontends
             | Action::Conflicts { .. }
             | Action::Events { .. }
-            | Action::Nodes
+            | Action::Nodes { action: None }
+            | Action::Audit { .. }
             | Action::Network(NetworkAction::History) => Self::Lists,
             Action::Hosts(hosts) => hosts.purpose(),
             Action::Names(names) if names.only_lists() => Self::Lists,
-            Action::History(_) => Self::ListsInPieces,
+            Action::History(_) | Action::Follow(_) => Self::ListsInPieces,
             Action::Status { check: false }
             | Action::Lease { action: None, .. }
             | Action::Network(NetworkAction::Show { .. } | NetworkAction::Diff { .. }) => Self::Shows,

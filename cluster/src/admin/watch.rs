@@ -28,7 +28,8 @@ pub(super) async fn run(
     let access = access.staying();
     let source = command.store.source()?;
     let is_table = command.output == Output::Table;
-    let newest_last = matches!(command.action, Action::Events { .. } | Action::Conflicts { .. });
+    let newest_last =
+        matches!(command.action, Action::Events { .. } | Action::Conflicts { .. } | Action::Audit { .. });
     let mut answer = Ok(act(command, &access).await?);
     loop {
         match (output::size().filter(|_| is_table), answer) {

@@ -49,6 +49,7 @@ pub use names::{NAMES_AT_ONCE, NameCounts, NameJob};
 pub use outcome::{Applied, Audience, DeclareRefusal, Event, NetworkRefusal, Outcome};
 pub use pool_view::{ClosedUntil, PoolFill, PoolShare, PoolView};
 pub use reconfigure::ReconfigureRefusal;
+pub use row_key::lease_of_row;
 pub use state::{Counters, Machine};
 pub use view::{RangeStatus, RangeView, SessionView};
 

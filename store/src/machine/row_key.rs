@@ -132,3 +132,12 @@ impl RowKey {
         })
     }
 }
+
+/// The address or prefix whose lease a row holds, be it a pool's or a fixed one.
+#[must_use]
+pub fn lease_of_row(key: &[u8]) -> Option<Prefix> {
+    match RowKey::parse(key)? {
+        RowKey::Lease(prefix) | RowKey::Reservation(prefix) => Some(prefix),
+        _ => None,
+    }
+}

@@ -1,7 +1,7 @@
 //! The way of a call into the audit.
 //!
-//! Its record is queued before the call proposes anything, so no change is committed without it. The result follows in a
-//! later entry. Only the leader can write the audit: other nodes have their log alone.
+//! The leader puts the records of calls under way into each entry before the administrators' commands, so no change is
+//! committed without its record. The result follows in a later entry. Only the leader can write the audit: other nodes have their log alone.
 
 use super::clock;
 use super::replica::{Replica, SharedReplica, lock};
@@ -41,7 +41,11 @@ pub(super) fn name_call(mut request: http::Request<tonic::body::Body>) -> http::
 /// The records that the leader has yet to propose.
 #[derive(Default)]
 pub(super) struct Unaudited {
-    waiting: VecDeque<AuditRecord>,
+    /// By id, the calls that have not ended, and whether each was proposed since this node began to lead.
+    under_way: BTreeMap<u64, (AuditRecord, bool)>,
+    ended: VecDeque<AuditRecord>,
+    /// The last call that its caller is to repeat. The repeats share its record.
+    repeated: Option<AuditRecord>,
     /// When a denied call was last kept, by the role and name of the caller.
     denied: BTreeMap<(String, String), u64>,
 }
@@ -49,8 +53,19 @@ pub(super) struct Unaudited {
 impl Unaudited {
     /// The command for the records that wait. They wait for as long as the log has a format that knows no audit.
     pub(super) fn take(&mut self, format: u32) -> Option<Command> {
-        let is_due = format == FORMAT_VERSION && !self.waiting.is_empty();
-        is_due.then(|| Command::NoteCalls(self.waiting.drain(..).collect()))
+        if format != FORMAT_VERSION {
+            return None;
+        }
+        let mut records: Vec<_> = self.ended.drain(..).collect();
+        for (record, is_proposed) in self.under_way.values_mut() {
+            records.extend((!std::mem::replace(is_proposed, true)).then(|| record.clone()));
+        }
+        (!records.is_empty()).then_some(Command::NoteCalls(records))
+    }
+
+    /// What this node proposed may be lost, while the commands of these calls still wait.
+    pub(super) fn propose_anew(&mut self) {
+        self.under_way.values_mut().for_each(|(_, is_proposed)| *is_proposed = false);
     }
 
     fn keeps_denied(&mut self, record: &AuditRecord) -> bool {
@@ -63,10 +78,10 @@ impl Unaudited {
 impl Replica {
     fn note_call(&mut self, record: &AuditRecord) {
         if self.clock.is_some() {
-            if self.unaudited.waiting.len() == WAITING_MAX {
-                self.unaudited.waiting.pop_front();
+            if self.unaudited.ended.len() == WAITING_MAX {
+                self.unaudited.ended.pop_front();
             }
-            self.unaudited.waiting.push_back(record.clone());
+            self.unaudited.ended.push_back(record.clone());
             self.wake.notify_one();
         }
     }
@@ -165,9 +180,19 @@ impl Audited {
         subject: &str,
     ) -> Result<Self, Status> {
         let caller = allow(replica, request, roles, subject)?;
-        let record = record_of(request, subject);
-        lock(replica).note_call(&record);
+        let (record, mut locked) = (record_of(request, subject), lock(replica));
+        let is_same = |last: &mut AuditRecord| {
+            (&last.certificate, &last.call, &last.subject)
+                == (&record.certificate, &record.call, &record.subject)
+        };
+        let record = locked.unaudited.repeated.take_if(is_same).unwrap_or(record);
+        locked.unaudited.under_way.insert(record.id, (record.clone(), false));
         Ok(Self { replica: Arc::clone(replica), record, by: by(&caller), caller })
+    }
+
+    /// The change is not complete, and the caller is to repeat the call.
+    pub(super) fn goes_on(&self) {
+        lock(&self.replica).unaudited.repeated = Some(self.record.clone());
     }
 
     /// Notes the result, and hands it on.
@@ -175,15 +200,26 @@ impl Audited {
         let mut record = self.record.clone();
         (record.result, record.reason) = match &result {
             Ok(_) => ("done".to_owned(), String::new()),
-            // The caller asks the leader next, who notes the call.
-            Err(status) if status.metadata().contains_key(super::LEADER_METADATA) => {
-                return result.map(Response::new);
-            }
             Err(status) if status.code() == Code::Unavailable => (String::new(), shortened(status.message())),
             Err(status) => ("refused".to_owned(), shortened(status.message())),
         };
-        log(&record);
-        lock(&self.replica).note_call(&record);
+        // A caller that is sent to the leader is noted there.
+        if !result.as_ref().is_err_and(|status| status.metadata().contains_key(super::LEADER_METADATA)) {
+            log(&record);
+        }
+        let mut replica = lock(&self.replica);
+        replica.unaudited.under_way.remove(&record.id);
+        replica.note_call(&record);
         result.map(Response::new)
+    }
+}
+
+impl Drop for Audited {
+    fn drop(&mut self) {
+        let mut replica = lock(&self.replica);
+        // The caller has hung up, and its command may still be proposed.
+        if let Some((record, false)) = replica.unaudited.under_way.remove(&self.record.id) {
+            replica.note_call(&record);
+        }
     }
 }

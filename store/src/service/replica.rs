@@ -17,15 +17,15 @@ use crate::hub::{
     ConnectionId, FullPools, Hub, HubOutput, HubSettings, LeaderClock, RelationshipStates, Token, TraceId,
     TraceRefusal, Traced,
 };
-use crate::machine::{Command, CommandBatch, FORMAT_VERSION, Machine, Outcome};
+use crate::machine::{Command, CommandBatch, FORMAT_VERSION, Machine, Outcome, lease_of_row};
 use crate::raft::{self, Replicated, SideRecord};
 use crate::row::{Row, RowError};
 use leasehold_proto::session::{FromStore, ToStore};
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::trace::TracedClient;
 use leasehold_proto::v1;
-use leasehold_proto::words::{FrontendId, LogIndex};
-use std::collections::{BTreeMap, VecDeque};
+use leasehold_proto::words::{FrontendId, LogIndex, Prefix};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc, watch};
@@ -58,6 +58,8 @@ pub(crate) struct Replica {
     pub(super) frontend_processes: BTreeMap<FrontendId, v1::ProcessInfo>,
     pub(super) history: Option<Arc<History>>,
     pub(super) recent: Recent,
+    /// While a list of leases is collected: those that have changed since it began.
+    pub(super) changed_leases: Option<BTreeSet<Prefix>>,
     /// Is told when DNS updates wait.
     pub(super) names_wait: Arc<Notify>,
     /// On the leader: why the updates of a zone wait.
@@ -106,6 +108,7 @@ impl Replica {
             last_event_proposed: 0,
             history: None,
             recent: Recent::default(),
+            changed_leases: None,
             names_wait: Arc::default(),
             zone_problems: BTreeMap::new(),
             last_unix_ms: 0,
@@ -181,7 +184,7 @@ impl Replica {
         self.clock = None;
         self.proposals.clear();
         self.unnoted.clear();
-        self.unaudited = Unaudited::default();
+        self.unaudited.propose_anew();
         self.last_event_proposed = 0;
         self.frontend_processes.clear();
         self.zone_problems.clear();
@@ -378,6 +381,9 @@ impl Replicated for Replica {
                 applied
             }
         };
+        if let Some(changed) = &mut self.changed_leases {
+            changed.extend(applied.rows.iter().filter_map(|row| lease_of_row(&row.key)));
+        }
         self.recent.applied(self.moment(), std::mem::take(&mut applied.held));
         if self.machine.zones_waited_for().next().is_some() {
             self.names_wait.notify_one();
@@ -394,6 +400,7 @@ impl Replicated for Replica {
     fn replace(&mut self, machine: Machine) -> Machine {
         let old = std::mem::replace(&mut self.machine, machine);
         self.last_unix_ms = 0;
+        self.changed_leases = None;
         self.recent.begin_at(self.moment());
         if let Some(history) = &self.history {
             history.loaded(self.position());

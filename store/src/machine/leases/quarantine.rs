@@ -4,7 +4,7 @@
 use crate::machine::Machine;
 use crate::machine::outcome::{Applied, Outcome};
 use leasehold_proto::convert::{self, ConvertError};
-use leasehold_proto::lease::LeaseState;
+use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::v1;
 use leasehold_proto::words::{BindingKey, Prefix};
@@ -75,7 +75,8 @@ impl Machine {
         };
         let until = ClusterTime::from_millis(self.time.as_millis().saturating_add(for_ms));
         self.quarantines.insert(order.prefix, until);
-        let lease = lease.as_ref().clone();
+        // An import must not take the record for its own any more.
+        let lease = Lease { others_version: lease.version, ..Lease::clone(&lease) };
         if lease.state == LeaseState::Abandoned {
             // Only the reminder changes.
             self.put_lease(lease);

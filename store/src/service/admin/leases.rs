@@ -11,7 +11,6 @@ use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::v1;
 use leasehold_proto::words::{Duid, LinkId, Prefix};
 use std::collections::VecDeque;
-use std::sync::Arc;
 use tonic::Status;
 
 /// The most records that are looked at while the lock is held once.
@@ -62,14 +61,7 @@ impl Filter {
         Ok(Self { link, pool, duid, state, left })
     }
 
-    /// All wanted leases, in the order of their prefixes.
-    pub(super) fn all(&self, machine: &Machine) -> Vec<Arc<Lease>> {
-        let wanted =
-            leases_above(machine, None).filter_map(|(_, lease)| lease.filter(|l| self.wants(l, machine)));
-        wanted.take(usize::try_from(self.left).unwrap_or(usize::MAX)).collect()
-    }
-
-    fn wants(&self, lease: &Lease, machine: &Machine) -> bool {
+    pub(super) fn wants(&self, lease: &Lease, machine: &Machine) -> bool {
         self.link.is_none_or(|link| lease.binding.link == link)
             && self.state.is_none_or(|state| lease.state == state)
             && self.duid.as_ref().is_none_or(|duid| is_of(&lease.binding.duid, duid))

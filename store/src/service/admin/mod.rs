@@ -10,6 +10,7 @@ mod acts;
 mod audit;
 mod backup;
 mod calls;
+mod collecting;
 mod history;
 mod hosts;
 mod import;

@@ -5,7 +5,7 @@
 
 use super::super::clock;
 use super::super::replica::lock;
-use super::{AdminService, operator, warnings, words};
+use super::{AdminService, warnings, words};
 use crate::machine::{Command, NetworkRefusal, Outcome};
 use leasehold_proto::identity::Caller;
 use leasehold_proto::network::{Network, complete};
@@ -68,7 +68,7 @@ impl AdminService {
         match self.propose(command).await? {
             Outcome::NetworkApplied { version } => {
                 let what = format!("version {version} is in force");
-                lock(&self.replica).note_event("network", &what, &operator(caller), false);
+                lock(&self.replica).note_event("network", &what, &super::super::audit::by(caller), false);
                 Ok(v1::ApplyNetworkAnswer { version, ..answer })
             }
             Outcome::NetworkRefused(refused) => Err(refusal(refused)),

@@ -1,12 +1,8 @@
 //! Leases in pages, all at one revision.
-//!
-//! The first page takes a reference to each lease, which is eight octets. Records never change in place, so the list stays
-//! as it was while the machine goes on.
 
-use super::super::replica::{SharedReplica, lock};
-use super::leases::Filter;
+use super::super::replica::lock;
+use super::collecting::{List, collect};
 use super::{AdminService, view};
-use leasehold_proto::lease::Lease;
 use leasehold_proto::v1;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -23,12 +19,6 @@ const PAGE_OCTETS: usize = 3 << 20;
 const LISTS_MAX: usize = 16;
 const KEPT_FOR: Duration = Duration::from_secs(60);
 
-struct List {
-    leases: Vec<Arc<Lease>>,
-    revision: v1::Revision,
-    cluster_time_ms: u64,
-}
-
 struct Kept {
     list: Arc<List>,
     until: Instant,
@@ -38,11 +28,15 @@ struct Kept {
 
 /// The lists that callers are reading, by a random number.
 #[derive(Default)]
-pub(in crate::service) struct Lists(Mutex<BTreeMap<u64, Kept>>);
+pub(in crate::service) struct Lists {
+    kept: Mutex<BTreeMap<u64, Kept>>,
+    /// Held while a list is collected.
+    collecting: tokio::sync::Mutex<()>,
+}
 
 impl Lists {
     fn all(&self) -> MutexGuard<'_, BTreeMap<u64, Kept>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn keep(self: &Arc<Self>, list: Arc<List>) -> Result<u64, Status> {
@@ -94,18 +88,11 @@ impl Lists {
     }
 }
 
-fn list_of(replica: &SharedReplica, selection: &v1::ListLeasesRequest) -> Result<List, Status> {
-    let replica = lock(replica);
-    let leases = Filter::of(selection, &replica.machine)?.all(&replica.machine);
-    Ok(List { leases, revision: replica.revision(), cluster_time_ms: replica.time().as_millis() })
-}
-
 impl AdminService {
     pub(super) async fn page(&self, request: v1::PageLeasesRequest) -> Result<v1::PageLeasesAnswer, Status> {
         let (id, list, from) = if request.page_token.is_empty() {
-            let (replica, selection) = (Arc::clone(&self.replica), request.selection.unwrap_or_default());
-            let taken = tokio::task::spawn_blocking(move || list_of(&replica, &selection)).await;
-            (None, Arc::new(taken.map_err(|error| Status::internal(error.to_string()))??), 0)
+            let _alone = self.lists.collecting.lock().await;
+            (None, Arc::new(collect(&self.replica, &request.selection.unwrap_or_default()).await?), 0)
         } else {
             self.lists.find(&request.page_token).map(|(id, list, from)| (Some(id), list, from))?
         };

@@ -95,7 +95,7 @@ pub(super) fn not_committed(error: &ProposeError, metrics: &NodeMetrics) -> Stat
 /// An upgrade is not finished. Names the nodes that are left.
 pub(super) fn older_members(names: &[String]) -> String {
     format!(
-        "the network cannot be changed until all store nodes run this release: {} {} an older one, or did not answer yet",
+        "this cannot be changed until all store nodes run this release: {} {} an older one, or did not answer yet",
         names.join(", "),
         if names.len() == 1 { "runs" } else { "run" }
     )

@@ -9,12 +9,13 @@ mod words;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use leasehold_proto::identity::{Role, check_name, require_role};
+use leasehold_proto::identity::{Role, check_name};
 use leasehold_proto::v1::members_server::Members;
 use leasehold_proto::{tls, v1};
 use tonic::{Request, Response, Status};
 
-use super::admin::{AdminService, operator, view};
+use super::admin::{AdminService, view};
+use super::audit::{Audited, allow};
 use super::replica::{Replica, lock};
 use crate::machine::{Command, FORMAT_VERSION};
 use crate::raft::{Change, NodeAddress, RaftNode, Unfinished};
@@ -30,53 +31,74 @@ pub(super) struct MembersService {
     pub(super) admin: Arc<AdminService>,
 }
 
+const ADMIN: &[Role] = &[Role::Admin];
+
 #[tonic::async_trait]
 impl Members for MembersService {
     async fn add_member(&self, request: Request<v1::AddMemberRequest>) -> Answer {
-        let by = operator(&require_role(&request, &[Role::Admin])?);
-        let asked = request.into_inner();
-        self.answer(Change::Add(node(asked.name, asked.address)?), false, by).await
+        let asked = request.get_ref();
+        self.answer(&request, ADMIN, node(&asked.name, &asked.address).map(Change::Add), false).await
     }
 
     async fn promote_member(&self, request: Request<v1::PromoteMemberRequest>) -> Answer {
-        let by = operator(&require_role(&request, &[Role::Admin])?);
-        self.answer(Change::Promote(name(request.into_inner().name)?), false, by).await
+        self.answer(&request, ADMIN, name(&request.get_ref().name).map(Change::Promote), false).await
     }
 
     async fn remove_member(&self, request: Request<v1::RemoveMemberRequest>) -> Answer {
-        let by = operator(&require_role(&request, &[Role::Admin])?);
-        let asked = request.into_inner();
-        self.answer(Change::Remove(name(asked.name)?), asked.dry_run, by).await
+        let asked = request.get_ref();
+        self.answer(&request, ADMIN, name(&asked.name).map(Change::Remove), asked.dry_run).await
     }
 
     async fn replace_member(&self, request: Request<v1::ReplaceMemberRequest>) -> Answer {
-        let by = operator(&require_role(&request, &[Role::Admin])?);
-        let asked = request.into_inner();
-        let new_name = if asked.new_name.is_empty() { asked.name.clone() } else { asked.new_name };
-        let change = Change::Replace(name(asked.name)?, node(new_name, asked.address)?);
-        self.answer(change, asked.dry_run, by).await
+        let asked = request.get_ref();
+        let new_name = if asked.new_name.is_empty() { &asked.name } else { &asked.new_name };
+        let change =
+            name(&asked.name).and_then(|old| Ok(Change::Replace(old, node(new_name, &asked.address)?)));
+        self.answer(&request, ADMIN, change, asked.dry_run).await
     }
 
     async fn move_member(&self, request: Request<v1::MoveMemberRequest>) -> Answer {
-        let by = operator(&require_role(&request, &[Role::Admin])?);
-        let asked = request.into_inner();
-        self.answer(Change::Move(node(asked.name, asked.address)?), false, by).await
+        let asked = request.get_ref();
+        self.answer(&request, ADMIN, node(&asked.name, &asked.address).map(Change::Move), false).await
     }
 
     async fn move_leadership(&self, request: Request<v1::MoveLeadershipRequest>) -> Answer {
-        let by = operator(&require_role(&request, &[Role::Admin])?);
-        self.answer(Change::Lead(name(request.into_inner().name)?), false, by).await
+        self.answer(&request, &Role::OPERATING, name(&request.get_ref().name).map(Change::Lead), false).await
     }
 }
 
 impl MembersService {
-    async fn answer(&self, change: Change, dry_run: bool, by: String) -> Answer {
+    async fn answer<T>(
+        &self,
+        request: &Request<T>,
+        roles: &[Role],
+        change: Result<Change, Status>,
+        dry_run: bool,
+    ) -> Answer {
+        let subject = change.as_ref().map(words::subject).unwrap_or_default();
+        if dry_run {
+            allow(&self.admin.replica, request, roles, &subject)?;
+            return self.step(&change?, true, "").await.map(Response::new);
+        }
+        let call = Audited::begin(&self.admin.replica, request, roles, &subject)?;
+        let change = match change {
+            Ok(change) => change,
+            Err(malformed) => return call.end(Err(malformed)),
+        };
         let service = self.clone();
-        let step = tokio::spawn(async move { service.step(&change, dry_run, &by).await });
+        let step = tokio::spawn(async move {
+            match service.step(&change, false, &call.by).await {
+                Ok(answer) if !answer.waits_for.is_empty() => {
+                    call.goes_on();
+                    Ok(Response::new(answer))
+                }
+                result => call.end(result),
+            }
+        });
         step.await.map_err(|_| Status::unavailable("this store node stops: ask another one"))?
     }
 
-    async fn step(&self, change: &Change, dry_run: bool, by: &str) -> Answer {
+    async fn step(&self, change: &Change, dry_run: bool, by: &str) -> Result<v1::MemberChange, Status> {
         let node = &self.admin.node;
         self.admin.lead_to_change().await?;
         self.need_present_release(change)?;
@@ -106,7 +128,7 @@ impl MembersService {
         };
         let nodes = view::store_nodes(&node.metrics_now(), &node.processes());
         let warnings = words::warnings(&nodes);
-        Ok(Response::new(v1::MemberChange { changed, waits_for, nodes, warnings }))
+        Ok(v1::MemberChange { changed, waits_for, nodes, warnings })
     }
 
     /// A node of an older release knows only the nodes on its list, and would let a removed one in again.
@@ -135,24 +157,24 @@ pub(super) async fn note_joins(node: RaftNode<Replica>) {
     }
 }
 
-fn name(name: String) -> Result<String, Status> {
+fn name(name: &str) -> Result<String, Status> {
     if name.len() > ADDRESS_LEN_MAX {
         return Err(Status::invalid_argument("the node's name is too long"));
     }
-    check_name("node name", &name).map_err(|error| Status::invalid_argument(error.to_string()))?;
-    Ok(name)
+    check_name("node name", name).map_err(|error| Status::invalid_argument(error.to_string()))?;
+    Ok(name.to_owned())
 }
 
-fn node(node_name: String, address: String) -> Result<NodeAddress, Status> {
+fn node(node_name: &str, address: &str) -> Result<NodeAddress, Status> {
     let name = name(node_name)?;
     if address.len() > ADDRESS_LEN_MAX {
         return Err(Status::invalid_argument("the node's address is too long"));
     }
-    tls::endpoint(&address).map_err(|error| Status::invalid_argument(error.to_string()))?;
+    tls::endpoint(address).map_err(|error| Status::invalid_argument(error.to_string()))?;
     if address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_unspecified()) {
         return Err(Status::invalid_argument(format!(
             "{address} is an address to listen on: give the one at which the other nodes reach {name}"
         )));
     }
-    Ok(NodeAddress { name, address })
+    Ok(NodeAddress { name, address: address.to_owned() })
 }

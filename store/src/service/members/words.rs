@@ -20,6 +20,15 @@ pub(super) fn event<'c>(change: &'c Change, result: &Result<(), Unfinished>) -> 
     })
 }
 
+/// What a change is about, for the audit.
+pub(super) fn subject(change: &Change) -> String {
+    match change {
+        Change::Add(node) | Change::Move(node) => node.to_string(),
+        Change::Promote(name) | Change::Remove(name) | Change::Lead(name) => name.clone(),
+        Change::Replace(name, node) => format!("{name} by {node}"),
+    }
+}
+
 /// What is weak about these members.
 pub(super) fn warnings(nodes: &[v1::StoreNodeInfo]) -> Vec<String> {
     let (learners, voters): (Vec<_>, Vec<_>) = nodes.iter().partition(|node| node.role == "learner");

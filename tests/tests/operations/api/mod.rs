@@ -1,6 +1,7 @@
 //! The administrators' API, through real processes.
 
 mod acts;
+mod calls;
 mod examples;
 mod pages;
 mod watches;

@@ -103,5 +103,7 @@ fn all_pages_are_of_one_revision() {
         "{count} leases as JSON: {:.1?}; the command took {of_command} MiB, the leader grew from {before} to {of_store} MiB",
         began.elapsed()
     );
-    assert_eq!(std::fs::read_to_string(listing).unwrap().matches("\"duid\"").count(), count as usize);
+    let listed: Vec<serde_json::Map<_, _>> =
+        serde_json::from_slice(&std::fs::read(listing).unwrap()).unwrap();
+    assert_eq!(listed.len(), count as usize);
 }

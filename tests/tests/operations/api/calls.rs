@@ -1,0 +1,83 @@
+//! Every call of the manual's table is made by the command that stands beside it.
+
+use std::collections::BTreeMap;
+use std::process::{Command, Stdio};
+
+use leasehold::local::LocalCluster;
+use leasehold_tests::cluster::{Ending, NETWORK, binary, lay_out};
+
+use crate::site::{add, lease, says, until};
+
+/// The rows of a table whose first cell is a call: the call, and its other cells.
+fn rows(page: &str) -> BTreeMap<&str, Vec<&str>> {
+    let rows = page.lines().filter(|line| line.starts_with("| `"));
+    let rows = rows.map(|line| line.split('|').map(|cell| cell.trim().trim_matches('`')).collect::<Vec<_>>());
+    let is_call =
+        |name: &str| ["Admin/", "Leases/", "Members/"].iter().any(|service| name.starts_with(service));
+    // The table of watches has four columns, and begins with calls too.
+    rows.filter(|cells| is_call(cells[1]) && cells.len() != 6)
+        .map(|cells| (cells[1], cells[2..].to_vec()))
+        .collect()
+}
+
+fn log(cluster: &LocalCluster) -> String {
+    std::fs::read_to_string(cluster.layout().log_file("store-1")).unwrap()
+}
+
+#[test]
+fn every_call_has_a_command_that_makes_it() {
+    let (commands, roles) = (
+        rows(include_str!("../../../../docs/api.md")),
+        rows(include_str!("../../../../docs/operations/roles.md")),
+    );
+    // Another test holds the table of roles against the program.
+    assert_eq!(commands.keys().collect::<Vec<_>>(), roles.keys().collect::<Vec<_>>());
+    let (mut cluster, folder) = lay_out(1, &["fe-a", "fe-b"]);
+    add(&cluster, "store-1", "[history]\nkeep = \"1d\"\n[log]\nlevel = \"debug\"");
+    cluster.start_all().unwrap();
+    // It takes updates and answers none.
+    let silent = std::net::TcpListener::bind("[::1]:0").unwrap();
+    let at = silent.local_addr().unwrap().to_string();
+    let names = format!(
+        "[names]\ndomain = \"example.org\"\nupdate = \"always\"\nunasked = true\n[[zone]]\nname = \"example.org\"\nservers = [\"{at}\"]\n"
+    );
+    std::fs::write(folder.path().join("network.toml"), format!("{NETWORK}{names}")).unwrap();
+    cluster.apply_network(&folder.path().join("network.toml")).unwrap();
+    cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
+    lease(&mut cluster, 1, 1);
+    std::fs::write(folder.path().join("kea-leases6.csv"), KEA_LEASES).unwrap();
+
+    for (call, cells) in &commands {
+        let word = |word| match word {
+            "ADDRESS" => "2001:db8:1::dead",
+            "DUID" => "00030001525400123456",
+            "FRONTEND" => "fe-b",
+            "NODE" => "store-1",
+            "HOST:PORT" => &at,
+            "HOST" => "laptop",
+            word => word,
+        };
+        let before = log(&cluster).len();
+        let mut command = Command::new(binary());
+        command.args(cells[0].split(' ').map(word)).arg("-c").arg(cluster.layout().profile_file());
+        let _running = Ending(
+            command.current_dir(folder.path()).stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap(),
+        );
+        until(&mut cluster, cells[0], |cluster| {
+            says(log(cluster).split_off(before), &format!("call=\"{call}\""))
+        });
+        let allowed = ["admin", "operator", "viewer"]
+            .into_iter()
+            .zip(&roles[call][2..])
+            .filter(|(_, cell)| **cell == "yes");
+        println!(
+            "{call:28} {:52} {}",
+            cells[0],
+            allowed.map(|(role, _)| role).collect::<Vec<_>>().join(", ")
+        );
+    }
+}
+
+const KEA_LEASES: &str = "address,duid,valid_lifetime,expire,subnet_id,pref_lifetime,lease_type,iaid,prefix_len,fqdn_fwd,fqdn_rev,hostname,hwaddr,state,user_context,hwtype,hwaddr_source
+2001:db8:1::99,00:03:00:01:52:54:00:00:00:99,3600,1000000000,1,1800,0,1,128,0,0,,,0,,,
+";
