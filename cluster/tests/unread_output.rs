@@ -190,6 +190,7 @@ fn a_log_whose_reader_pauses_stops_nobody() {
         command.args(["store", "-c"]).arg(config).env("LEASEHOLD_LOG", "trace");
         Running(command.stdout(writer).stderr(Stdio::null()).spawn().unwrap())
     };
+    cluster.status().unwrap();
     // A pipe has room for some hundred lines. The store writes more than that while it is founded and asked.
     let asked = Instant::now();
     while asked.elapsed() < Duration::from_secs(3) {

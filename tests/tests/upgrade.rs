@@ -235,6 +235,13 @@ fn a_store_node_that_is_upgraded_first_can_lead_released_ones() {
     assert!(!refused.status.success() && said.contains("store-2, store-3"), "{said}");
     let refused = admin(&binary(), &profile, &["nodes", "remove", "store-3"]);
     assert!(String::from_utf8_lossy(&refused.stderr).contains("upgrade or start store-2"), "{refused:?}");
+    // A released node would stop at an entry of a later format, and at each start after that.
+    for name in ["store-1", "store-2"] {
+        let asked = admin(&binary(), &profile, &["nodes", "lead", name]);
+        assert!(asked.status.success(), "{asked:?}");
+    }
+    cluster.status().unwrap();
+    cluster.check_alive().unwrap();
     // Going back is possible until the last node is upgraded.
     exchange(&mut cluster, "store-1", &old);
     let history = ["network", "history"];

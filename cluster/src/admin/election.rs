@@ -8,7 +8,7 @@ use tonic::{Code, ConnectError, Status};
 const NO_LEADER: [&str; 3] =
     ["no store node leads", "the store's leader changes", "the store nodes did not agree in time"];
 /// What a node says if a change may have been made.
-const IN_DOUBT: &str = "look before asking again";
+const IN_DOUBT: [&str; 2] = ["look before asking again", "this store node stops"];
 
 /// What one round over the nodes has met.
 #[derive(Debug, Default)]
@@ -31,7 +31,7 @@ impl Signs {
         }
         // A status from a node has no source. If the call broke off, the node may have acted on it. A refusal is final.
         let is_answer = status.source().is_none() && status.code() == Code::Unavailable;
-        self.is_barred |= !is_answer || status.message().contains(IN_DOUBT);
+        self.is_barred |= !is_answer || IN_DOUBT.iter().any(|words| status.message().contains(words));
         self.no_leader |= NO_LEADER.iter().any(|words| status.message().starts_with(words));
     }
 
@@ -59,6 +59,7 @@ mod tests {
         assert!(!again(&[&dead, &no_quorum]));
         for doubt in [
             Status::unavailable("whether this was done is not known: look before asking again"),
+            Status::unavailable("this store node stops (it was asked to): ask another one"),
             Status::permission_denied("role viewer may not do this"),
             Status::deadline_exceeded("no answer within 10 s"),
             Status::from_error(Box::new(std::io::Error::from(std::io::ErrorKind::ConnectionReset))),

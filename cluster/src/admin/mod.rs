@@ -71,7 +71,7 @@ pub fn run(command: AdminCommand) -> Result<(), Failure> {
     if let Some(pause) = command.watch {
         return runtime.block_on(watch::run(&command, &access, pause));
     }
-    if purpose == Purpose::Acts {
+    if purpose == Purpose::Acts || matches!(command.action, Action::Backup(_)) {
         command.store.tell_context();
     }
     let text = runtime.block_on(act(&command, &access))?;

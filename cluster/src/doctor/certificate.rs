@@ -91,7 +91,7 @@ pub(super) fn judge(loaded: &Loaded, wanted: Option<&str>) -> Vec<Verdict> {
     if loaded.lacks_list {
         verdicts.push(finding(
             "[tls] has no `crl`, so the node accepts certificates that were revoked",
-            "copy the authority's crl.pem here, name it as `crl` under [tls], and restart the node",
+            "copy the authority's crl.pem here, name it as `crl` under [tls], and restart the node while the store is in reach",
         ));
     }
     verdicts

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use crate::admin::{self, Output, StoreArguments};
+use crate::admin::{self, Output, ProfileSource, StoreArguments};
 use crate::config::PACKAGE_FOLDER;
 use crate::exit::{ExitKind, Failure};
 use crate::output;
@@ -55,13 +55,17 @@ pub(crate) fn run(command: &DoctorCommand) -> Result<(), Failure> {
             let why = format!("clocks, quorum, versions, pools and ranges need a profile: {failure}");
             report.add("cluster", Check::Reach, vec![Verdict::Unchecked(why)]);
             // Most machines of nodes have no profile.
-            Some(failure).filter(|failure| failure.kind != ExitKind::Usage)
+            let is_named =
+                !matches!(command.store.source(), Ok(ProfileSource::Options(store)) if store.is_empty());
+            is_named.then_some(failure)
         }
     };
-    output::print(match command.output {
-        Output::Table => report.text(),
-        Output::Json => admin::json(&report)?,
-    })?;
+    output::print(command.output.whole(&report, Report::text)?)?;
+    if let Ok(source @ (ProfileSource::File(_) | ProfileSource::Context(_))) = command.store.source() {
+        output::tell(format_args!(
+            "This is the cluster of {source}. Send the commands of the remedies to the same."
+        ));
+    }
     match (unasked, report.findings.len()) {
         (Some(failure), _) => Err(failure),
         (None, 0) => Ok(()),

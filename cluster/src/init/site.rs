@@ -156,7 +156,8 @@ impl Site {
                 ),
             }
         }
-        let admin = if is_packaged {
+        // A context would win over the package's profile.
+        let admin = if is_packaged && matches!(crate::context::Contexts::chosen(), Ok(None)) {
             "leasehold admin".to_owned()
         } else {
             format!("leasehold admin -c {dir}/admin.toml")

@@ -33,9 +33,14 @@ pub(super) fn need_systemd() -> Result<(), Failure> {
 
 pub(super) fn start(dir: &Path) -> Result<(), Failure> {
     let network = dir.join("network.toml");
+    let apply = format!(
+        "leasehold admin -c {} network apply {}",
+        dir.join("admin.toml").display(),
+        network.display()
+    );
     let failed = |what: &str| {
         let logs = format!("`journalctl -u {} -u {}` says why", UNITS[0], UNITS[1]);
-        let then = format!("Then go on with `leasehold admin network apply {}`", network.display());
+        let then = format!("Then go on with `{apply}`");
         Failure::new(ExitKind::Other, format!("The files are written, but {what}: {logs}. {then}"))
     };
     let run = |command: &mut Command, what| {
@@ -68,8 +73,7 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
         return Err(Failure::new(
             ExitKind::Other,
             format!(
-                "The services run, on the data of an earlier site, which has a network already. To replace it: `leasehold admin network apply {}`",
-                network.display()
+                "The services run, on the data of an earlier site, which has a network already. To replace it: `{apply}`"
             ),
         ));
     }

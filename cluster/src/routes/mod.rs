@@ -92,6 +92,7 @@ fn parse_revision(text: &str) -> Result<Revision, String> {
 
 pub(crate) fn run(command: &RoutesCommand) -> Result<(), Failure> {
     let access = command.store.access()?;
+    command.store.tell_context();
     let router = Router {
         interfaces: command.interface.iter().cloned().collect(),
         relays: command.relay.clone(),

@@ -20,6 +20,9 @@ const WAITING_MAX: usize = 10_000;
 /// Of one caller's denied calls, one is kept in this time. Otherwise a viewer could push all else out of the audit.
 const DENIED_EACH_MS: u64 = 60_000;
 
+/// A call that comes later than this after the one before is no repeat of it.
+const REPEATED_WITHIN_MS: u64 = 5000;
+
 /// The path of a call, which tonic does not hand on to services.
 #[derive(Clone)]
 struct Path(http::Uri);
@@ -44,8 +47,8 @@ pub(super) struct Unaudited {
     /// By id, the calls that have not ended, and whether each was proposed since this node began to lead.
     under_way: BTreeMap<u64, (AuditRecord, bool)>,
     ended: VecDeque<AuditRecord>,
-    /// The last call that its caller is to repeat. The repeats share its record.
-    repeated: Option<AuditRecord>,
+    /// The last call that its caller is to repeat. The repeats share its record, up to this time of day.
+    repeated: Option<(AuditRecord, u64)>,
     /// When a denied call was last kept, by the role and name of the caller.
     denied: BTreeMap<(String, String), u64>,
 }
@@ -181,18 +184,20 @@ impl Audited {
     ) -> Result<Self, Status> {
         let caller = allow(replica, request, roles, subject)?;
         let (record, mut locked) = (record_of(request, subject), lock(replica));
-        let is_same = |last: &mut AuditRecord| {
-            (&last.certificate, &last.call, &last.subject)
-                == (&record.certificate, &record.call, &record.subject)
+        let is_repeat = |(last, until_ms): &mut (AuditRecord, u64)| {
+            record.unix_ms <= *until_ms
+                && (&last.certificate, &last.call, &last.subject)
+                    == (&record.certificate, &record.call, &record.subject)
         };
-        let record = locked.unaudited.repeated.take_if(is_same).unwrap_or(record);
+        let record = locked.unaudited.repeated.take_if(is_repeat).map_or(record, |(first, _)| first);
         locked.unaudited.under_way.insert(record.id, (record.clone(), false));
         Ok(Self { replica: Arc::clone(replica), record, by: by(&caller), caller })
     }
 
     /// The change is not complete, and the caller is to repeat the call.
     pub(super) fn goes_on(&self) {
-        lock(&self.replica).unaudited.repeated = Some(self.record.clone());
+        lock(&self.replica).unaudited.repeated =
+            Some((self.record.clone(), clock::unix_ms() + REPEATED_WITHIN_MS));
     }
 
     /// Notes the result, and hands it on.

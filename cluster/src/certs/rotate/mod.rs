@@ -169,7 +169,17 @@ impl Rotation {
                 });
                 self.need(guard, Need::Certificate, due.chain(self.left_behind()?).collect())?;
             }
-            Stage::Settled => {}
+            Stage::Settled => {
+                // Somebody may be replacing the authority by hand.
+                if let Some(holder) = self.holders.iter().find(|holder| holder.standing == Standing::Foreign)
+                {
+                    let file = holder.cert.display();
+                    let why = format!(
+                        "no rotation is under way, and {file} is of another authority: nothing was changed"
+                    );
+                    return Err(Failure::new(ExitKind::Other, why));
+                }
+            }
         }
         self.authority.drop_old()?;
         self.hand_trust()?;

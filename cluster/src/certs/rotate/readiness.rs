@@ -26,6 +26,7 @@ pub(super) enum Need {
 /// Asks the cluster. Returns what is in the way, a sentence each.
 pub(super) fn ask(store: &StoreArguments, new: &str, need: Need) -> Result<Vec<String>, Failure> {
     let (access, runtime, began) = (store.access()?, crate::cli::runtime()?, Instant::now());
+    store.tell_context();
     let mut found = loop {
         let status = access.call(async |mut store| store.status(v1::StatusRequest::default()).await);
         let nodes =

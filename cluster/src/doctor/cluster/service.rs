@@ -81,7 +81,7 @@ pub(super) fn ranges(answer: &v1::ListPoolsAnswer, sessions: &[v1::FrontendInfo]
     let unproven: BTreeSet<&str> = unproven.map(|session| session.name.as_str()).collect();
     let declare = unproven.iter().map(|name| {
         format!(
-            "to open those of {name} sooner: stop it, run `leasehold admin frontend declare-down {name} --i-made-sure`, and start it again"
+            "to open those of {name} sooner: stop it, run `leasehold admin frontend declare-down {name}`, and start it again"
         )
     });
     let wait = format!("wait; if the pool runs short meanwhile, {ENLARGE}");

@@ -159,5 +159,5 @@ fn pools_and_closed_ranges_count_from_a_tenth() {
     assert!(judged(91, 0, 0, Check::Pools).contains("91 of 100"));
     assert!(judged(0, 9, 60_000, Check::Ranges).starts_with("ok"));
     assert!(judged(0, 10, 60_000, Check::Ranges).contains("for up to 1m"));
-    assert!(judged(0, 1, u64::MAX, Check::Ranges).contains("declare-down fe --i-made-sure"));
+    assert!(judged(0, 1, u64::MAX, Check::Ranges).contains("declare-down fe`"));
 }

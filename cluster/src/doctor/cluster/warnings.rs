@@ -18,7 +18,7 @@ const JUDGED_HERE: [&str; 5] = [
 
 const UPGRADE: &str =
     "install the newest package on the machines named, and restart one process at a time, store nodes first";
-const EDIT: &str = "edit the frontend's file and restart it, or edit the network file and run `leasehold admin network apply FILE`";
+const EDIT: &str = "edit the frontend's file and restart it while the store is in reach, or edit the network file and run `leasehold admin network apply FILE`";
 
 const KNOWN: [(&str, Check, &str); 12] = [
     (

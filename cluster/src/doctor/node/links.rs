@@ -11,7 +11,8 @@ use leasehold_frontend::process::FrontendInterface;
 use crate::config::FrontendFile;
 use crate::doctor::report::{Verdict, finding};
 
-const RESTART: &str = "`systemctl restart leasehold-frontend`, but only while the store is in reach";
+pub(super) const RESTART: &str =
+    "`systemctl restart leasehold-frontend`, but only while the store is in reach";
 
 /// An interface of the frontend's file, as the kernel has it.
 pub(super) struct Interface {

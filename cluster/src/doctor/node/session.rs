@@ -2,6 +2,7 @@
 
 use leasehold_frontend::process::status_socket::BudgetView;
 
+use super::links::RESTART;
 use super::port::Holder;
 use crate::commands::frontend_status::AskError;
 use crate::doctor::report::{Verdict, finding};
@@ -14,7 +15,7 @@ pub(super) fn judge(asked: Option<&Result<BudgetView, AskError>>, port: &Holder)
             return vec![Verdict::Unchecked("its file names no `status_socket` under [frontend]".to_owned())];
         }
         Some(Err(late @ AskError::Late { .. })) if *port == Holder::Own => {
-            let remedy = "if it was stopped by a signal, send it SIGCONT. Otherwise run `systemctl restart leasehold-frontend`";
+            let remedy = format!("if it was stopped by a signal, send it SIGCONT. Otherwise run {RESTART}");
             return vec![finding(late.to_string(), remedy)];
         }
         Some(Err(error)) => return vec![Verdict::Unchecked(error.to_string())],
@@ -32,7 +33,7 @@ pub(super) fn judge(asked: Option<&Result<BudgetView, AskError>>, port: &Holder)
             "stop one of the two (`systemctl stop leasehold-frontend`), or give it another name and certificate",
         ));
     }
-    let edit = "edit [[interface]] in its file and restart it, or edit the network file and run `leasehold admin network apply FILE`";
+    let edit = "edit [[interface]] in its file and restart it while the store is in reach, or edit the network file and run `leasehold admin network apply FILE`";
     verdicts.extend(budget.warnings.iter().map(|warning| finding(warning, edit)));
     verdicts
 }

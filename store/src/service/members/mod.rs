@@ -102,6 +102,10 @@ impl MembersService {
         let node = &self.admin.node;
         self.admin.lead_to_change().await?;
         self.need_present_release(change)?;
+        if !dry_run {
+            // A change of members is no command, so its record in the audit must be committed first.
+            self.commit_notes().await?;
+        }
         // A leader that has handed over can note nothing, so this event comes first.
         let is_handover = matches!(change, Change::Lead(_));
         let (changed, mut result) = node.change_members(change, dry_run || is_handover).await;
@@ -110,8 +114,8 @@ impl MembersService {
             && let Some((subject, what)) = words::event(change, &result)
         {
             lock(&self.admin.replica).note_event(subject, &what, by, false);
-            // Events go into the log before a command that comes after them. The change stands even if this fails.
-            let _ = self.admin.propose(Command::NoteEvents(Vec::new())).await;
+            // The change stands even if this fails.
+            let _ = self.commit_notes().await;
         }
         if is_handover && changed {
             (_, result) = node.change_members(change, false).await;
@@ -129,6 +133,14 @@ impl MembersService {
         let nodes = view::store_nodes(&node.metrics_now(), &node.processes());
         let warnings = words::warnings(&nodes);
         Ok(v1::MemberChange { changed, waits_for, nodes, warnings })
+    }
+
+    /// Waits until the events and calls that were noted are committed. Older releases stop at a command for that.
+    async fn commit_notes(&self) -> Result<(), Status> {
+        if lock(&self.admin.replica).machine.format() == FORMAT_VERSION {
+            self.admin.propose(Command::NoteEvents(Vec::new())).await?;
+        }
+        Ok(())
     }
 
     /// A node of an older release knows only the nodes on its list, and would let a removed one in again.

@@ -23,6 +23,8 @@ pub(crate) type Seen = (Option<i32>, Value);
 /// Runs the doctor by a command that ends with the program.
 fn doctor_by(mut program: Command, files: &[&Path], profile: Option<&Path>) -> Seen {
     program.args(["doctor", "--output", "json"]).args(files).stdin(Stdio::null());
+    // The developer's own context must not be asked.
+    program.env("XDG_CONFIG_HOME", "/nonexistent").env_remove("LEASEHOLD_CONTEXT");
     if let Some(profile) = profile {
         program.arg("-c").arg(profile);
     }
