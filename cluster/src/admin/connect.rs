@@ -125,11 +125,6 @@ impl StoreAccess {
         channel(address, &self.security, self.expected()).map_err(|error| error.to_string())
     }
 
-    /// The given addresses.
-    pub(super) fn addresses(&self) -> &[String] {
-        &self.addresses
-    }
-
     /// A copy that asks these nodes, too.
     pub(super) fn with_more(&self, more: impl Iterator<Item = String>) -> Self {
         let more = more.filter(|address| !self.addresses.contains(address));

@@ -103,7 +103,7 @@ enum CertsAction {
     },
     /// Replace the authority and all certificates while the cluster serves, in three steps.
     #[command(subcommand)]
-    Rotate(rotate::Step),
+    Rotate(Box<rotate::Step>),
 }
 
 impl From<CertsError> for Failure {

@@ -30,7 +30,7 @@ enum Action {
         /// The name: small letters, digits, `-` and `.`.
         name: String,
         #[command(flatten)]
-        store: StoreArguments,
+        store: Box<StoreArguments>,
     },
     /// Have commands go to this context from now on.
     Use {

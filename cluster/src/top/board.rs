@@ -35,7 +35,7 @@ pub(super) struct Board {
     /// Answers a second of all frontends, in each round; newest first.
     pub(super) curve: VecDeque<u64>,
     /// By the epoch of the session, so that the counters of two processes are never compared.
-    samples: BTreeMap<u64, VecDeque<v1::FrontendActivity>>,
+    pub(super) samples: BTreeMap<u64, VecDeque<v1::FrontendActivity>>,
 }
 
 /// What a frontend did lately.
