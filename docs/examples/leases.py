@@ -26,7 +26,7 @@ def show(what, prefix, duid):
 def pause(error):
     """Waits if another node may do better, and fails otherwise."""
     does_not_lead = any(name == "leasehold-leader" for name, _ in error.trailing_metadata() or ())
-    if not does_not_lead and error.code() != grpc.StatusCode.UNAVAILABLE:
+    if not does_not_lead and error.code() not in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.RESOURCE_EXHAUSTED):
         raise error
     print("asking the next node:", error.details(), file=sys.stderr)
     time.sleep(0.2)
@@ -55,4 +55,8 @@ for node in nodes:
                 show("lost" if lease.ended else "got", lease.prefix, lease.duid)
             revision = piece.revision
     except grpc.RpcError as error:
-        pause(error)
+        if error.code() == grpc.StatusCode.OUT_OF_RANGE:
+            print("beginning anew:", error.details(), file=sys.stderr)
+            revision = None
+        else:
+            pause(error)

@@ -169,7 +169,14 @@ pub(super) fn lease(view: &LeaseView) -> String {
         ("lease", view.lease.clone()),
         ("state", format!("{}, since {}", view.state, ago(now, view.state_since_ms))),
         ("valid", valid(view)),
-        ("acknowledged", if view.fixed { "-".to_owned() } else { remaining(view.acked_for_ms) }),
+        (
+            "acknowledged",
+            if view.fixed || view.acked_until_ms == Some(0) {
+                "-".to_owned()
+            } else {
+                remaining(view.acked_for_ms)
+            },
+        ),
         (
             "lifetimes",
             format!(

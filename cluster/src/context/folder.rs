@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use leasehold_proto::identity::check_name;
 
+use crate::config::Source;
 use crate::exit::{ExitKind, Failure};
 
 /// The variable that chooses a context for one shell.
@@ -63,8 +64,8 @@ impl Contexts {
         if !file.exists() {
             return Ok(None);
         }
-        let name = std::fs::read_to_string(&file).map_err(failed("read", &file))?;
-        Ok(Some(name.trim().to_owned()).filter(|name| !name.is_empty()))
+        let source = Source::read(&file).map_err(|errors| Failure::new(ExitKind::Configuration, errors))?;
+        Ok(Some(source.text.trim_start_matches('\u{feff}').trim().to_owned()).filter(|name| !name.is_empty()))
     }
 
     /// Replaces the file in one step, so that a command which starts meanwhile goes to one cluster or the other.

@@ -23,7 +23,7 @@ look 'status --check' 'nothing needs a person'
 look 'admin events' leads
 look 'events --after' NORMAL
 look 'admin lease 2001' ACTIVE
-look 'leases --duid' 2001:db8:1::7
+look 'admin leases --duid' 2001:db8:1::7
 look 'leases --link' ACTIVE
 serve 'admin trace' trace desk
 wait_until after_rebind grep 2001:db8:1::7 "$WORK/desk/run/leasehold-trace.log"

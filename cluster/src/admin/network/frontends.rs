@@ -46,7 +46,8 @@ pub(in crate::admin) async fn retire(
     yes: bool,
 ) -> Result<&'static str, Failure> {
     let ((_, old), all) = (in_force(access).await?, sessions(access).await?);
-    if without(old.clone(), name, &all).map_err(refused)? == old {
+    let new = without(old.clone(), name, &all).map_err(refused)?;
+    if new == old {
         return match all.iter().any(|session| session.name == name) {
             true => Ok("was retired already"),
             false => {
@@ -54,6 +55,10 @@ pub(in crate::admin) async fn retire(
             }
         };
     }
+    // An operator may drain, and may not change the network. That must show before the frontend is drained.
+    let trial = v1::ApplyNetworkRequest { network: Some(new), dry_run: true, ..Default::default() };
+    through_elections(async || access.call(async |mut store| store.apply_network(trial.clone()).await).await)
+        .await?;
     let plan = format!(
         "{name} will give its addresses back, leave its clients to its partners, and be taken out of the network."
     );

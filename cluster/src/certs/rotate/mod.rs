@@ -179,12 +179,13 @@ impl Rotation {
                     );
                     return Err(Failure::new(ExitKind::Other, why));
                 }
+                self.said.push("No rotation is under way: `trust` begins one.".to_owned());
             }
         }
         self.authority.drop_old()?;
         self.hand_trust()?;
         self.said.push(format!(
-            "Only {} is trusted now.\nGive ca.pem and crl.pem to every machine and administrator once more, and take a new backup of {}.",
+            "In these files only {} is trusted now.\nGive ca.pem and crl.pem to every machine and administrator once more: until then a node accepts the old authority, and `leasehold doctor` names it. Take a new backup of {}.",
             self.authority.newest().authority,
             self.authority.dir.display()
         ));

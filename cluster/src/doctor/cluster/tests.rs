@@ -125,6 +125,9 @@ fn a_follower_that_would_refuse_another_is_found_before_an_election() {
         processes[at].info.as_mut().unwrap().trusted.push("new".to_owned());
     }
     expect(&survey, Check::Certificates, "s2 does not trust the authority of s3");
+    let mut survey = healthy(3);
+    survey.answers[0].status.processes[1].info.as_mut().unwrap().trusted.push("stolen".to_owned());
+    expect(&survey, Check::Certificates, "s2 also trusts stolen");
 }
 
 #[test]

@@ -74,11 +74,11 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::PageLeasesRequest>,
     ) -> Result<Response<v1::PageLeasesAnswer>, Status> {
-        let asked = request.get_ref();
+        let (caller, asked) = (require_role(&request, &Role::LOOKING)?, request.get_ref());
         // Later pages come from the list that this node keeps, also if it leads no more.
         let stale = !asked.page_token.is_empty() || asked.selection.as_ref().is_some_and(|which| which.stale);
         self.read(&request, stale).await?;
-        self.page(request.into_inner()).await.map(Response::new)
+        self.page(request.into_inner(), caller).await.map(Response::new)
     }
 
     async fn find_lease(

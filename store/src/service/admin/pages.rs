@@ -3,6 +3,7 @@
 use super::super::replica::lock;
 use super::collecting::{List, collect};
 use super::{AdminService, view};
+use leasehold_proto::identity::Caller;
 use leasehold_proto::v1;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -16,10 +17,13 @@ const PAGE_MAX: usize = 10_000;
 /// A page ends at this many octets, since gRPC libraries accept 4 MiB by default.
 const PAGE_OCTETS: usize = 3 << 20;
 /// The most lists that a node keeps, and for how long after their last page.
-const LISTS_MAX: usize = 16;
+const LISTS_MAX: usize = 32;
 const KEPT_FOR: Duration = Duration::from_secs(60);
+/// A caller that begins more lists than this loses its oldest, so that it cannot take the places of others.
+const LISTS_OF_ONE_MAX: usize = 4;
 
 struct Kept {
+    caller: Caller,
     list: Arc<List>,
     until: Instant,
     /// Its last page was sent. It is kept only in case that answer was lost.
@@ -39,9 +43,15 @@ impl Lists {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn keep(self: &Arc<Self>, list: Arc<List>) -> Result<u64, Status> {
+    fn keep(self: &Arc<Self>, list: Arc<List>, caller: Caller) -> Result<u64, Status> {
         let id = getrandom::u64().map_err(|error| Status::internal(error.to_string()))?;
         let mut all = self.all();
+        let own = all.iter().filter(|(_, kept)| kept.caller == caller);
+        if own.clone().count() >= LISTS_OF_ONE_MAX
+            && let Some(oldest) = own.min_by_key(|(_, kept)| (!kept.is_read, kept.until)).map(|(id, _)| *id)
+        {
+            all.remove(&oldest);
+        }
         if all.len() >= LISTS_MAX {
             all.retain(|_, kept| !kept.is_read);
         }
@@ -50,7 +60,7 @@ impl Lists {
                 "{LISTS_MAX} lists of leases are being read at this node: try again in a minute"
             )));
         }
-        all.insert(id, Kept { list, until: Instant::now() + KEPT_FOR, is_read: false });
+        all.insert(id, Kept { caller, list, until: Instant::now() + KEPT_FOR, is_read: false });
         let lists = Arc::downgrade(self);
         tokio::spawn(async move {
             while let Some(until) = lists.upgrade().and_then(|lists| lists.kept_until(id)) {
@@ -78,7 +88,7 @@ impl Lists {
         let mut all = self.all();
         let kept = all.get_mut(&id).ok_or_else(|| {
             Status::out_of_range(
-                "this node does not keep that list of leases: another node began it, or a minute has passed. Begin anew",
+                "this node does not keep that list of leases: another node began it, a minute has passed, or you began too many others. Begin anew",
             )
         })?;
         kept.until = Instant::now() + KEPT_FOR;
@@ -89,7 +99,11 @@ impl Lists {
 }
 
 impl AdminService {
-    pub(super) async fn page(&self, request: v1::PageLeasesRequest) -> Result<v1::PageLeasesAnswer, Status> {
+    pub(super) async fn page(
+        &self,
+        request: v1::PageLeasesRequest,
+        caller: Caller,
+    ) -> Result<v1::PageLeasesAnswer, Status> {
         let (id, list, from) = if request.page_token.is_empty() {
             let _alone = self.lists.collecting.lock().await;
             (None, Arc::new(collect(&self.replica, &request.selection.unwrap_or_default()).await?), 0)
@@ -114,7 +128,7 @@ impl AdminService {
         let (next, total, revision) = (from + leases.len(), list.leases.len(), Some(list.revision));
         let mut next_page_token = Vec::new();
         if next < total {
-            let id = id.map_or_else(|| self.lists.keep(list), Ok)?;
+            let id = id.map_or_else(|| self.lists.keep(list, caller), Ok)?;
             next_page_token = [id.to_be_bytes(), (next as u64).to_be_bytes()].concat();
         } else if let Some(id) = id {
             self.lists.all().entry(id).and_modify(|kept| kept.is_read = true);

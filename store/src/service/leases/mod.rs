@@ -125,7 +125,9 @@ impl LeasesService {
             && matches!(timeout(PIECE_EACH, self.node.linearizable()).await, Ok(Ok(_)))
             && is_ahead()
         {
-            return Err(forgotten());
+            return Err(Status::out_of_range(
+                "there is no such revision: the cluster may have been founded anew",
+            ));
         }
         let (mut told_secs, mut told_at) = (None, Instant::now());
         loop {

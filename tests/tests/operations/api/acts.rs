@@ -53,6 +53,8 @@ fn an_operator_takes_a_lease_back_and_the_audit_outlives_a_crash() {
     let endless = by_otto(&cluster, &["lease", "quarantine", &address, "--for", "ever"]);
     assert!(endless["in_quarantine"] == true && endless["quarantine_for_ms"].is_null(), "{endless}");
     assert!(by_otto(&cluster, &["lease", "unquarantine", &address])["quarantine_for_ms"].is_i64());
+    assert_eq!(admin_with(&cluster, &otto, &["frontend", "retire", "fe-b"]).status.code(), Some(5));
+    assert_eq!(ask(&cluster, &["frontends", "--filter", "draining=true"]), Value::Array(Vec::new()));
     assert_eq!(admin_with(&cluster, &otto, &["audit"]).status.code(), Some(5));
 
     let before = ask(&cluster, &["audit"]);

@@ -4,6 +4,7 @@ use std::net::Ipv6Addr;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use leasehold::admin::connect::AdminError;
 use leasehold::local::LocalCluster;
 use leasehold_proto::v1;
 use leasehold_tests::cluster::{binary, serving};
@@ -58,6 +59,18 @@ fn all_pages_are_of_one_revision() {
     let count = size("LEASEHOLD_PAGED_LEASES", 11_000);
     let (mut cluster, _folder) = serving();
     import(&mut cluster, 0..count);
+    // Lists that are begun and left take nobody's place.
+    for _ in 0..40 {
+        let request = v1::PageLeasesRequest {
+            selection: Some(v1::ListLeasesRequest { limit: 2, ..Default::default() }),
+            page_size: 1,
+            page_token: Vec::new(),
+        };
+        let first = cluster.ask("a first page", async |access| {
+            Ok(access.call(async |mut store| store.page_leases(request.clone()).await).await)
+        });
+        assert!(!matches!(first.unwrap(), Err(AdminError::Refused { .. })));
+    }
     let last = (FIRST + u128::from(count - 1)).to_be_bytes().to_vec();
     let pages = cluster.ask("pages", async |access| {
         let mut pages = access.pages(&v1::ListLeasesRequest::default());
