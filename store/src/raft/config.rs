@@ -151,7 +151,7 @@ impl NodeConfig {
         self.members.iter().any(|member| member.name == name)
     }
 
-    /// The configuration for openraft, in a cluster of so many nodes.
+    /// The configuration for openraft, in a cluster of this size.
     pub(crate) fn raft(&self, nodes: usize) -> Result<openraft::Config, StartError> {
         let millis = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
         openraft::Config {

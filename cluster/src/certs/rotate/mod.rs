@@ -60,7 +60,7 @@ pub(super) struct Places {
 
 #[derive(Args, Debug)]
 pub(super) struct Guard {
-    /// Do not ask the cluster, and go on whoever is shut out by it.
+    /// Do not ask the cluster, and go on even if the step shuts somebody out.
     #[arg(long)]
     force: bool,
     #[command(flatten)]

@@ -181,7 +181,7 @@ pub(super) fn trust(leader: &Answer) -> Vec<Verdict> {
                 format!("copy the authority's ca.pem and crl.pem over those of {}", process.name),
             ));
         }
-        // After a rotation, whoever has the old key can still reach such a node.
+        // After a rotation, the old key still opens such a node.
         for unused in said.trusted.iter().filter(|name| told().all(|(_, its)| its.authority != **name)) {
             verdicts.push(finding(
                 format!("{} also trusts {unused}, of which no node has its certificate", process.name),

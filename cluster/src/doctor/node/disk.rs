@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::doctor::report::{Verdict, finding};
 
-/// The middle one of so many writes counts, so that a single slow one does not.
+/// The median of this many writes counts, so that a single slow one does not.
 const WRITES: usize = 9;
 /// No further write is begun after this time.
 const WRITING_FOR: Duration = Duration::from_secs(1);
