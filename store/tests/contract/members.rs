@@ -130,6 +130,7 @@ async fn a_node_that_was_replaced_and_gets_its_former_disk_back_says_what_to_do(
     fs::rename(&data, &aside).unwrap();
     cluster.launch(&replaced).await;
     cluster.nodes[&replaced].until("it votes again", |node| node.now().is_voter()).await;
+    cluster.settled().await;
     cluster.propose(1).await;
     cluster.converged(2).await;
     cluster.halt(&replaced).await;
@@ -166,10 +167,7 @@ async fn a_node_that_has_moved_is_reached_by_nodes_with_the_former_list() {
         *cluster.members.iter_mut().find(|member| member.name == moved).unwrap() = present;
         cluster.launch(&moved).await;
         cluster.nodes[&moved].until("it votes", |node| node.now().is_voter()).await;
-        // While the earlier incarnation is a member, the old voters need the other follower.
-        for node in cluster.nodes.values() {
-            node.until("the change is complete", |node| node.now().members.len() == 3).await;
-        }
+        cluster.settled().await;
         // With the other follower away, the two are a quorum.
         let other = cluster.nodes.keys().find(|name| **name != leader && **name != moved).unwrap().clone();
         cluster.halt(&other).await;

@@ -358,6 +358,14 @@ impl Cluster {
         }
     }
 
+    /// Waits until no earlier incarnation is a member. A new one votes before that, while the old voters count too.
+    pub(crate) async fn settled(&self) {
+        for node in self.nodes.values() {
+            node.until("one member for each name", |node| node.now().members.len() == self.members.len())
+                .await;
+        }
+    }
+
     pub(crate) async fn converged(&self, total: u64) {
         for (name, node) in &self.nodes {
             node.until(&format!("{name} has applied {total}"), |node| node.total() == total).await;
