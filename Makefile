@@ -29,15 +29,21 @@ WHOLE := nextest run --release --locked --workspace $(QUICKER) $(addprefix --tes
 # The rules can be switched off only in a build of its own, never in the program: tests/Cargo.toml says why. All members are
 # named, so that dependencies have the features that they have everywhere.
 SWITCHES := --locked --workspace --no-default-features --features leasehold-tests/sabotage --test sabotage
-BUILDING := build test unit whole manual alerts sabotage soak nemesis moving neighbours administering fuzz lint bench dist-program
+PAGE := cluster/console
+PAGE_PACKAGES := $(PAGE)/node_modules/.package-lock.json
+# A folder for pictures of the console, as docs/images.
+PICTURES ?=
+BUILDING := build test unit whole browser manual alerts sabotage soak nemesis moving neighbours administering fuzz lint bench dist-program
 
-.PHONY: help demo deb tarball package-test clean tools report $(BUILDING)
+.PHONY: help demo console deb tarball package-test clean tools report $(BUILDING)
 help:
 	@echo "make demo    a cluster on loopback: leases, failures, a verdict (DEMO_ARGS=--keep leaves it running)"
 	@echo "make test    everything that CI runs"
-	@echo "make lint    rustfmt, clippy, cargo-deny, source checks, the tests of the alert rules"
+	@echo "make lint    rustfmt, clippy, cargo-deny, source checks, those of the console, the tests of the alert rules"
 	@echo "make unit    unit tests, and those of the store's service and storage"
 	@echo "make whole   tests of the whole: processes, real clients, failures, upgrades, the simulation"
+	@echo "make browser  the console in Chromium, on a real cluster (PICTURES=FOLDER saves pictures)"
+	@echo "make console  formats and bundles the page of the console, after a change of its sources"
 	@echo "make manual  runs the commands of the manual, and checks its links; needs root"
 	@echo "make alerts  fires each alert by its fault, on a real cluster with Prometheus; needs root"
 	@echo "make sabotage  each mechanism of the rules switched off: the simulation must find what goes wrong"
@@ -55,6 +61,14 @@ help:
 
 demo: build
 	$(LEASEHOLD) demo $(DEMO_ARGS)
+
+$(PAGE_PACKAGES): $(PAGE)/package-lock.json
+	@scripts/setup.sh console
+	npm --prefix $(PAGE) ci --ignore-scripts --no-audit --no-fund
+
+console: $(PAGE_PACKAGES)
+	npm --prefix $(PAGE) run format
+	npm --prefix $(PAGE) run build
 
 PACKED := $(or $(PROGRAM),$(CARGO_TARGET_DIR)/dist/release/leasehold)
 deb tarball package-test: $(if $(PROGRAM),,dist-program)
@@ -100,17 +114,18 @@ test:
 	@scripts/setup.sh test
 	@scripts/rocksdb.sh
 	@rm -rf "$(CARGO_TARGET_DIR)/test-tables" target/nextest
-	@$(MAKE) --no-print-directory --keep-going lint unit whole manual sabotage fuzz report FUZZ_SECS=20
+	@$(MAKE) --no-print-directory --keep-going lint unit whole browser manual sabotage fuzz report FUZZ_SECS=20
 
 tools:
 	@scripts/tool.sh cargo-nextest 0.9.143
 	@scripts/tool.sh cargo-deny 0.20.2 0.19.0
 
-lint: tools
+lint: tools $(PAGE_PACKAGES)
 	scripts/check-source.sh
 	scripts/check-setup.sh
 	scripts/requirements.sh check
 	scripts/check-alerts.sh
+	npm --prefix $(PAGE) run lint
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 	cargo clippy $(SWITCHES) -- -D warnings
@@ -125,7 +140,12 @@ whole: tools
 	@scripts/released-program.sh || true
 	cargo $(WHOLE)
 
-# With the program that `whole` or `build` has left.
+# These two take the program that `whole` or `build` has left.
+browser: $(PAGE_PACKAGES)
+	@scripts/setup.sh browser
+	@test -x "$(LEASEHOLD)" || $(MAKE) --no-print-directory build
+	LEASEHOLD="$(LEASEHOLD)" PICTURES="$(abspath $(PICTURES))" npm --prefix $(PAGE) test
+
 manual:
 	@test -x "$(LEASEHOLD)" || $(MAKE) --no-print-directory build
 	scripts/check-manual.sh "$(LEASEHOLD)"

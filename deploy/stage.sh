@@ -50,7 +50,7 @@ for folder in docs deploy/prometheus deploy/grafana; do
     [ ! -d "$folder" ] || cp -r --parents --no-preserve=mode "$folder" "$doc"
 done
 rm -rf "$doc/deploy/prometheus/tests"
-third_party >"$doc/THIRD-PARTY"
+{ third_party; printf '\n======== the page of the console\n\n'; cat cluster/console/built/licenses.txt; } >"$doc/THIRD-PARTY"
 
 # The program writes the example files, so they cannot fall behind it. The keys that it makes with them are thrown away.
 site=$(mktemp -d)

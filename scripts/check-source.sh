@@ -24,10 +24,10 @@ found=$(grep -rnE 'crate::(io|session|process)\b' frontend/src/engine frontend/s
     grep -rnE 'crate::(raft|rocks|service)\b' store/src/machine store/src/hub --include='*.rs' | grep -v '^\S*:\s*//')
 [ -z "$found" ] || complain "a core knows its shell:" "$found"
 
-found=$(git ls-files '*.rs' | xargs wc -l | awk '$2 != "total" && $1 > 600 {print $2 ": " $1 " lines"}')
+found=$(git ls-files '*.rs' '*.ts' '*.tsx' | xargs wc -l | awk '$2 != "total" && $1 > 600 {print $2 ": " $1 " lines"}')
 [ -z "$found" ] || complain "over 600 lines, split by subject:" "$found"
 
-found=$(git ls-files '*.rs' '*.toml' '*.sh' Makefile | grep -v '^scripts/check-source.sh$' |
+found=$(git ls-files '*.rs' '*.ts' '*.tsx' '*.toml' '*.sh' Makefile | grep -v '^scripts/check-source.sh$' |
     xargs grep -nE '\b(TODO|FIXME|XXX|HACK)\b|\btodo!\(|\bunimplemented!\(|#\[ignore')
 [ -z "$found" ] || complain "unfinished:" "$found"
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the system packages that building needs, and those of a purpose, or prints the one line to run where it may not.
-# Usage: scripts/setup.sh [missing] [test | alerts | moving | deb | package-test]; `missing` only names them.
+# Usage: scripts/setup.sh [missing] [test | console | browser | alerts | moving | deb | package-test]; `missing` only names them.
 set -euo pipefail
 only_name=false
 if [ "${1:-}" = missing ]; then only_name=true; shift; fi
@@ -45,6 +45,11 @@ if [ "${1:-}" = test ]; then
     need protoc-gen-go-grpc "command -v protoc-gen-go-grpc"
     need golang-github-golang-protobuf-1-5-dev "test -d /usr/share/gocode/src/google.golang.org/protobuf"
     need golang-google-grpc-dev "test -d /usr/share/gocode/src/google.golang.org/grpc"
+fi
+case ${1:-} in test | console | browser) need npm "command -v npm" ;; esac
+if [ "${1:-}" = test ] || [ "${1:-}" = browser ]; then
+    need chromium 'command -v "${CHROMIUM:-chromium}"'
+    need fonts-liberation "test -d /usr/share/fonts/truetype/liberation"
 fi
 if [ "${1:-}" = moving ]; then
     need iproute2 "command -v ip"

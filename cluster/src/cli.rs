@@ -50,6 +50,8 @@ enum Command {
     Admin(admin::AdminCommand),
     /// Watch a running cluster on one screen.
     Top(top::TopCommand),
+    /// Open a page in your browser that shows a running cluster, and acts on it.
+    Console(admin::console::ConsoleCommand),
     /// Give names to clusters, and choose the one that commands go to.
     Context(context::ContextCommand),
     /// Check this machine's nodes and the cluster, and say how to mend what is wrong.
@@ -105,6 +107,7 @@ pub fn run(cli: Cli) -> Result<(), Failure> {
         Command::Config(command) => config::run(&command),
         Command::Admin(command) => admin::run(command),
         Command::Top(command) => top::run(&command),
+        Command::Console(command) => admin::console::run(&command),
         Command::Context(command) => context::run(&command),
         Command::Doctor(command) => doctor::run(&command),
         Command::Routes(command) => routes::run(&command),

@@ -39,8 +39,8 @@ pub(crate) fn redraw(lines: &[String]) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A text for a terminal. Only its line ends and tabs act there.
-fn shown(text: impl Display) -> String {
+/// A text for a terminal or a page. Only its line ends and tabs act there.
+pub(crate) fn shown(text: impl Display) -> String {
     text.to_string().split('\n').map(harmless).collect::<Vec<_>>().join("\n")
 }
 

@@ -19,27 +19,40 @@ impl Counter {
 
     /// Says how many are done by now.
     pub(crate) fn set(&self, done: u64) {
-        if self.0.is_hidden() && self.0.elapsed() >= SHOWN_AFTER {
-            self.0.set_draw_target(ProgressDrawTarget::stderr());
-        }
+        show_if_due(&self.0);
         self.0.set_position(done);
+    }
+}
+
+/// Says what is waited for. The line is cleared when this is dropped.
+pub(crate) struct Spinner(ProgressBar);
+
+impl Spinner {
+    pub(crate) fn new() -> Self {
+        Self(hidden("{spinner} {msg}, {elapsed}", ""))
+    }
+
+    pub(crate) fn say(&self, what: &str) {
+        show_if_due(&self.0);
+        self.0.set_message(crate::output::harmless(what));
+        self.0.tick();
     }
 }
 
 /// Says what is waited for while `work` lasts.
 pub(crate) async fn waiting<T>(what: &'static str, work: impl Future<Output = T>) -> T {
-    let mut work = std::pin::pin!(work);
-    let bar = hidden("{spinner} {msg}, {elapsed}", what);
-    let mut pause = SHOWN_AFTER;
+    let (mut work, spinner) = (std::pin::pin!(work), Spinner::new());
     loop {
-        if let Ok(done) = tokio::time::timeout(pause, &mut work).await {
+        if let Ok(done) = tokio::time::timeout(TICK, &mut work).await {
             return done;
         }
-        if bar.is_hidden() {
-            bar.set_draw_target(ProgressDrawTarget::stderr());
-        }
-        bar.tick();
-        pause = TICK;
+        spinner.say(what);
+    }
+}
+
+fn show_if_due(bar: &ProgressBar) {
+    if bar.is_hidden() && bar.elapsed() >= SHOWN_AFTER {
+        bar.set_draw_target(ProgressDrawTarget::stderr());
     }
 }
 

@@ -115,6 +115,7 @@ fn commands_end_by_sigpipe_and_nodes_go_on() {
         ],
         vec!["routes", "--once", "-c", &profile],
         vec!["top", "--once", "-c", &profile],
+        vec!["console", "--no-browser", "-c", &profile],
         vec!["context", "list"],
         vec!["doctor", "-c", &profile],
         vec!["certs", "rotate", "trust", "--dir", &pki],

@@ -21,15 +21,21 @@ pub(super) async fn list(
         pool: filter.pool.clone().unwrap_or_default(),
         duid: filter.duid.as_ref().map(|duid| duid.as_bytes().to_vec()).unwrap_or_default(),
         state: filter.state.map_or(0, |state| state as i32),
-        limit: filter.limit,
+        // The limit counts the rows that `--filter` keeps.
+        limit: if command.filter.is_empty() { filter.limit } else { 0 },
     };
     // A table needs all rows for the widths of its columns.
     let is_piecewise = command.output != Output::Table && command.watch.is_none();
     let (mut pages, progress) = (access.pages(&request), Counter::new("leases read"));
     let (mut views, mut read, mut has_begun) = (Vec::new(), 0, false);
-    while let Some(page) = pages.next().await? {
+    let mut room = if filter.limit == 0 { usize::MAX } else { filter.limit as usize };
+    while room > 0
+        && let Some(page) = pages.next().await?
+    {
         read += page.leases.len() as u64;
-        let kept = command.filter.kept(page.leases.iter().map(LeaseView::of))?;
+        let mut kept = command.filter.kept(page.leases.iter().map(LeaseView::of))?;
+        kept.truncate(room);
+        room -= kept.len();
         if is_piecewise && !views.is_empty() && !kept.is_empty() {
             output::print(part(command.output, &std::mem::take(&mut views), !has_begun, false)?)?;
             has_begun = true;

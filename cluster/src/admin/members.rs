@@ -12,8 +12,9 @@ use serde::Serialize;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
+use super::confirm;
 use super::connect::{AdminError, LEADER_METADATA, StoreAccess};
-use super::patience::{Waiting, confirm, through_elections};
+use super::patience::{Waiting, through_elections};
 use super::{AdminCommand, print, table};
 use crate::config::peer_address;
 use crate::exit::Failure;
@@ -114,7 +115,7 @@ pub(super) async fn act(
             let request = |dry_run| v1::RemoveMemberRequest { name: name.clone(), dry_run };
             let plan = check(access, async |mut store| store.remove_member(request(true)).await).await?;
             if plan.changed {
-                confirm(&removal(name, &plan.nodes), *yes)?;
+                confirm::plan(&removal(name, &plan.nodes), *yes)?;
             }
             let change =
                 complete(access, async |mut store| store.remove_member(request(false)).await).await?;
@@ -133,7 +134,7 @@ pub(super) async fn act(
                     "{new_name} at {address} will be sent everything, and take the place of {name}. The old data folder of \
                      {name} is of no use from then on."
                 );
-                confirm(&plan, *yes)?;
+                confirm::plan(&plan, *yes)?;
             }
             let change =
                 complete(access, async |mut store| store.replace_member(request(false)).await).await?;
@@ -144,12 +145,7 @@ pub(super) async fn act(
             let change = complete(access, async |mut store| store.move_member(request.clone()).await).await?;
             (name, format!("is at {address}"), change)
         }
-        NodeAction::Lead { name } => {
-            let request = v1::MoveLeadershipRequest { name: name.clone() };
-            let change =
-                complete(access, async |mut store| store.move_leadership(request.clone()).await).await?;
-            (name, "leads".to_owned(), change)
-        }
+        NodeAction::Lead { name } => (name, "leads".to_owned(), lead(access, name).await?),
     };
     let v1::MemberChange { changed, nodes, mut warnings, .. } = change;
     if !matches!(action, NodeAction::Lead { .. }) {
@@ -163,6 +159,11 @@ pub(super) async fn act(
         let already = if view.changed { "" } else { " already" };
         format!("{} {}{already}\n{}", view.node, view.done, table::nodes(&view.nodes))
     })
+}
+
+pub(super) async fn lead(access: &StoreAccess, name: &str) -> Result<v1::MemberChange, Failure> {
+    let request = v1::MoveLeadershipRequest { name: name.to_owned() };
+    complete(access, async |mut store| store.move_leadership(request.clone()).await).await
 }
 
 async fn promote(access: &StoreAccess, name: &str) -> Result<v1::MemberChange, Failure> {

@@ -7,9 +7,12 @@
 mod arguments;
 mod audit;
 mod backup;
+pub(crate) mod board;
 mod check;
 mod client;
+mod confirm;
 pub mod connect;
+pub(crate) mod console;
 mod election;
 mod filter;
 mod fit;
@@ -182,6 +185,8 @@ async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Fai
         Action::Nodes { action: None } => {
             let request = v1::ListStoreNodesRequest { stale };
             let answer = access.call(async |mut store| store.list_store_nodes(request).await).await?;
+            let hint = "warning: the node that answered knows no leader, so its list may be out of date";
+            tell_if(answer.nodes.iter().all(|node| node.role != "leader"), Some(hint.to_owned()));
             print(command, &command.filter.kept(answer.nodes)?, |nodes| table::nodes(nodes))
         }
         Action::Hosts(hosts) => hosts::act(command, &access.staying(), hosts).await,

@@ -1,10 +1,10 @@
 //! The commands with which an operator overrides the rules: what each of them does, and what it risks.
 
-use super::{Action, AdminCommand, FrontendAction, LeaseAction, StoreArguments};
+use super::{Action, AdminCommand, FrontendAction, LeaseAction, confirm};
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 
-/// Has an override confirmed that lacks `--i-made-sure`.
+/// Has an override confirmed that lacks `--i-made-sure`: asks a person at a terminal, and refuses a script.
 pub(super) fn need_confirmation(command: &AdminCommand) -> Result<(), Failure> {
     let cut_off = |frontend: &str| {
         format!(
@@ -32,21 +32,11 @@ pub(super) fn need_confirmation(command: &AdminCommand) -> Result<(), Failure> {
         ),
         _ => return Ok(()),
     };
-    confirm(&command.store, &effect, &risk)
-}
-
-/// Says what will happen and where. Asks a person at a terminal, and refuses a script.
-pub(super) fn confirm(store: &StoreArguments, effect: &str, risk: &str) -> Result<(), Failure> {
-    let effect = output::harmless(&format!("With {}, this {effect}.", store.source()?));
-    let risk = output::harmless(risk);
-    let Some(mut terminal) = output::terminal() else {
+    let effect = output::harmless(&format!("With {}, this {effect}.", command.store.source()?));
+    let risk = output::harmless(&risk);
+    let Some(terminal) = output::terminal() else {
         let message = format!("Nothing was changed. {effect} {risk}, and then add --i-made-sure.");
         return Err(Failure::new(ExitKind::Usage, message));
     };
-    let question = format!("{effect}\n{risk}.\nHave you made sure?");
-    if output::ask(&question, &mut terminal, &mut std::io::stdin().lock()) {
-        Ok(())
-    } else {
-        Err(Failure::new(ExitKind::Other, "nothing was changed"))
-    }
+    confirm::need_yes(&format!("{effect}\n{risk}.\nHave you made sure?"), terminal)
 }

@@ -6,7 +6,7 @@ use clap::Subcommand;
 use leasehold_proto::v1;
 
 use super::arguments::parse_lease;
-use super::connect::StoreAccess;
+use super::connect::{AdminError, StoreAccess};
 use super::{AdminCommand, print, table, view};
 use crate::config::parse_span;
 use crate::exit::Failure;
@@ -37,7 +37,7 @@ pub(super) enum QuarantineAction {
     },
 }
 
-fn parse_for(text: &str) -> Result<u64, String> {
+pub(super) fn parse_for(text: &str) -> Result<u64, String> {
     if text == "ever" {
         return Ok(u64::MAX);
     }
@@ -47,27 +47,33 @@ fn parse_for(text: &str) -> Result<u64, String> {
     }
 }
 
+impl QuarantineAction {
+    pub(super) async fn send(&self, access: &StoreAccess) -> Result<v1::LeaseInfo, AdminError> {
+        let answer = access.call(async |mut store| match *self {
+            QuarantineAction::End { address } => {
+                store.end_lease(v1::EndLeaseRequest { address: address.octets().to_vec() }).await
+            }
+            QuarantineAction::Quarantine { address, for_ms } => {
+                let request = v1::QuarantineLeaseRequest {
+                    address: address.octets().to_vec(),
+                    for_ms: for_ms.unwrap_or(0),
+                };
+                store.quarantine_lease(request).await
+            }
+            QuarantineAction::Unquarantine { address } => {
+                store
+                    .unquarantine_lease(v1::UnquarantineLeaseRequest { address: address.octets().to_vec() })
+                    .await
+            }
+        });
+        answer.await
+    }
+}
+
 pub(super) async fn act(
     command: &AdminCommand,
     access: &StoreAccess,
     action: &QuarantineAction,
 ) -> Result<String, Failure> {
-    let answer = access.call(async |mut store| match *action {
-        QuarantineAction::End { address } => {
-            store.end_lease(v1::EndLeaseRequest { address: address.octets().to_vec() }).await
-        }
-        QuarantineAction::Quarantine { address, for_ms } => {
-            let request = v1::QuarantineLeaseRequest {
-                address: address.octets().to_vec(),
-                for_ms: for_ms.unwrap_or(0),
-            };
-            store.quarantine_lease(request).await
-        }
-        QuarantineAction::Unquarantine { address } => {
-            store
-                .unquarantine_lease(v1::UnquarantineLeaseRequest { address: address.octets().to_vec() })
-                .await
-        }
-    });
-    print(command, &view::LeaseView::of(&answer.await?), table::lease)
+    print(command, &view::LeaseView::of(&action.send(access).await?), table::lease)
 }

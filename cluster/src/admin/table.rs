@@ -230,7 +230,7 @@ pub(super) fn ranges(ranges: &[v1::RangeInfo]) -> String {
 }
 
 /// The state of a frontend's session, in a word or two.
-pub(crate) fn session(info: &v1::FrontendInfo) -> &'static str {
+pub(super) fn session(info: &v1::FrontendInfo) -> &'static str {
     match info {
         _ if info.epoch == 0 => "never seen",
         v1::FrontendInfo { removed: true, .. } => "removed",

@@ -40,7 +40,7 @@ pub(crate) use frontend::SOCKET_PATH_MAX;
 pub(crate) use network::{HostNotation, KNOWN_BY, differences, hardware_address, host_cell, in_place_of};
 pub use network::{NetworkConfig, network_toml, network_view};
 pub(crate) use network::{options_table, parse_prefix_or_address};
-pub(crate) use source::{Source, spreadsheet_text};
+pub(crate) use source::{OCTETS_MAX, Source, editable_text, spreadsheet_text};
 pub(crate) use span::lifetime_text;
 pub use span::{parse_span, span_text};
 pub use store::StoreFile;

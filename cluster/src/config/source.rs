@@ -14,7 +14,8 @@ use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use super::error::{ConfigError, ConfigErrors};
 
 /// The longest file that is read, in octets: eight times the longest network. So reading `/dev/zero` ends soon.
-const OCTETS_MAX: u64 = 64 << 20;
+pub(crate) const OCTETS_MAX: u64 = 64 << 20;
+const NOT_UTF_8: &str = "is not UTF-8";
 
 /// The text of a file. It finds the line of an offset.
 #[derive(Clone, Debug)]
@@ -87,7 +88,7 @@ impl Source {
         let column = 1 + self.text[begin..at].chars().count();
         let (character, ..) = WINDOWS_1252.decode(std::slice::from_ref(&octet));
         format!(
-            "is not UTF-8: column {column} has the octet 0x{octet:02x}, which is `{character}` if the file was saved in Windows-1252, and something else in other code pages: save the file as UTF-8"
+            "{NOT_UTF_8}: column {column} has the octet 0x{octet:02x}, which is `{character}` if the file was saved in Windows-1252, and something else in other code pages: save the file as UTF-8"
         )
     }
 }
@@ -116,6 +117,19 @@ fn decode(octets: &[u8]) -> Result<Decoded, String> {
         return Err(format!("is not a text file: line {line} has a zero octet"));
     }
     Ok((with_line_ends(&text), undecoded))
+}
+
+/// The text of a file for an editor. What is not Unicode is refused outside comments only, as [`Source::read`] has it.
+pub(crate) fn editable_text(octets: &[u8]) -> Result<String, String> {
+    let (text, undecoded) = decode(octets)?;
+    let source = Source { undecoded, ..Source::new(Path::new(""), &text) };
+    let problems = super::Problems::new(&source);
+    super::parse(&problems);
+    let errors = problems.finish(Some(())).err().into_iter().flat_map(|errors| errors.0);
+    match errors.into_iter().find(|error| error.message.starts_with(NOT_UTF_8)) {
+        Some(error) => Err(format!("line {} {}", error.line, error.message)),
+        None => Ok(text),
+    }
 }
 
 /// The text of a file that a spreadsheet has saved. What is not Unicode is taken as Windows-1252, and `true` says so.

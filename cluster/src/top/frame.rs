@@ -11,8 +11,8 @@ use ratatui::style::{Color, Style};
 use ratatui::text::Line;
 use ratatui::widgets::{RenderDirection, Sparkline, Widget};
 
-use super::board::Board;
 use super::sections::{self, Section};
+use crate::admin::board::Board;
 use crate::output::harmless;
 
 /// Figures that are older than this are called old.
@@ -119,8 +119,8 @@ fn table(section: &Section, share: usize) -> Vec<Line<'static>> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::board::Look;
     use super::*;
+    use crate::admin::board::Look;
 
     fn board() -> Board {
         let pool = |number: u64| v1::PoolInfo {

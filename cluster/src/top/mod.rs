@@ -1,6 +1,5 @@
 //! `leasehold top`: the cluster on one screen, live.
 
-mod board;
 mod frame;
 mod sections;
 
@@ -18,10 +17,10 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 
 use crate::admin::StoreArguments;
+use crate::admin::board::{Board, Look};
 use crate::admin::connect::StoreAccess;
 use crate::exit::{ExitKind, Failure};
 use crate::output;
-use board::{Board, Look};
 
 /// Frontends tell their counters each second.
 const LOOK_EACH: Duration = Duration::from_secs(1);
@@ -48,13 +47,13 @@ pub(crate) fn run(command: &TopCommand) -> Result<(), Failure> {
     let runtime = crate::cli::runtime()?;
     let mut board = Board::default();
     // A wrong address or certificate is told as by any other command.
-    board.add(runtime.block_on(Look::take(&access, board.known()))?);
+    board.add(runtime.block_on(Look::take(&access, board.known(), false))?);
     let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
     if command.once || is_dumb || output::size().is_none() || !io::stdin().is_terminal() {
         for _ in 0..LOOKS_FOR_RATES {
             if board.lacks_rates() {
                 std::thread::sleep(LOOK_EACH);
-                board.add(runtime.block_on(Look::take(&access, board.known()))?);
+                board.add(runtime.block_on(Look::take(&access, board.known(), false))?);
             }
         }
         return output::print(frame::text(&board, &source));
@@ -76,7 +75,7 @@ async fn keep_looking(board: &RefCell<Board>, access: &StoreAccess) -> Infallibl
     loop {
         tokio::time::sleep(LOOK_EACH).await;
         let known = board.borrow().known();
-        match Look::take(access, known).await {
+        match Look::take(access, known, false).await {
             Ok(look) => board.borrow_mut().add(look),
             Err(error) => board.borrow_mut().problem = Some(error.to_string()),
         }

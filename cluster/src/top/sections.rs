@@ -5,8 +5,7 @@ use std::cmp::Reverse;
 use leasehold_proto::time::span_words;
 use leasehold_proto::v1;
 
-use super::board::Board;
-use crate::admin::table::session;
+use crate::admin::board::{Board, state_of};
 
 /// The cells of a pool's bar.
 const BAR_LEN: u128 = 10;
@@ -46,12 +45,7 @@ fn relationships(status: &v1::StatusAnswer) -> Section {
 
 fn frontends(board: &Board) -> Section {
     let row = |frontend: &v1::FrontendInfo| {
-        let state = match session(frontend) {
-            "current" if !frontend.live => "not heard",
-            "current" if !frontend.links_down.is_empty() => "link down",
-            "current" => "live",
-            other => other,
-        };
+        let state = state_of(frontend);
         let mut cells = vec![frontend.name.clone(), state.to_owned()];
         cells.extend(match board.rates(frontend) {
             Some(rates) => {

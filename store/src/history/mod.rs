@@ -11,7 +11,7 @@ mod holdings;
 mod lines;
 mod record;
 mod recorder;
-pub(crate) mod relay_path;
+pub mod relay_path;
 mod shown;
 pub(crate) mod spans;
 #[cfg(test)]

@@ -13,7 +13,8 @@ pub(crate) const RELAY_ID: u16 = 53;
 const CLIENT_LINK_LAYER: u16 = 79;
 
 /// None for a client that was heard directly. Of a chain that makes no sense, it has what comes before the fault.
-pub(crate) fn of(relay: &RelayData) -> Option<RelayPath> {
+#[must_use]
+pub fn of(relay: &RelayData) -> Option<RelayPath> {
     if relay.relay_chain.is_empty() && relay.relay_source.is_none() {
         return None;
     }

@@ -33,6 +33,8 @@ struct Kept {
     removed: BTreeSet<String>,
     /// Addresses of the list that their nodes have left, by name.
     outdated: BTreeMap<String, String>,
+    /// Addresses that members have had, by name. The list may get one of them while the node runs, and be read later.
+    former: BTreeMap<String, BTreeSet<String>>,
 }
 
 #[derive(Debug, Default)]
@@ -114,7 +116,10 @@ impl Roster {
     /// Where a node should be. The list counts before the membership, since a node behind NAT has several addresses.
     pub(crate) fn address_of(&self, name: &str) -> Option<String> {
         let known = self.known();
-        let listed = self.listed.get(name).filter(|listed| known.kept.outdated.get(name) != Some(*listed));
+        let Kept { outdated, former, .. } = &known.kept;
+        let is_left =
+            |at| outdated.get(name) == Some(at) || former.get(name).is_some_and(|all| all.contains(at));
+        let listed = self.listed.get(name).filter(|listed| !is_left(*listed));
         let called = known.callers.get(name).map(|(address, _)| address);
         listed.or(called).or_else(|| known.kept.members.get(name)).cloned()
     }
@@ -161,6 +166,11 @@ impl Roster {
         // After a start, Raft goes through earlier memberships again.
         if kept.raft_id == raft_id && index <= kept.index {
             return false;
+        }
+        for (name, address) in
+            kept.members.iter().filter(|(name, address)| members.get(*name) != Some(*address))
+        {
+            kept.former.entry(name.clone()).or_default().insert(address.clone());
         }
         for name in kept.members.keys().filter(|name| !members.contains_key(*name)) {
             kept.removed.insert(name.clone());
@@ -214,5 +224,10 @@ mod tests {
         assert_eq!(roster.removed(), BTreeSet::from(["c".to_owned()]));
         assert_eq!(roster.others(), [node("b", "b:2"), node("c", "c:1"), node("d", "d:1")]);
         assert_eq!(open("b:3").address_of("b").unwrap(), "b:3");
+
+        // The list is brought up to date while the node runs. Then b moves again, and this node restarts.
+        assert!(roster.follow(7, 12, members(&[("a", "a:1"), ("b", "b:4"), ("d", "d:1")])));
+        roster.save().unwrap();
+        assert_eq!(open("b:2").address_of("b").unwrap(), "b:4");
     }
 }

@@ -250,7 +250,10 @@ impl Leader {
         if spreads {
             self.last_spread = now;
         }
-        for AdminCommand { command, reply } in self.waiting.drain(..) {
+        // A command whose caller has given up would take effect unseen, perhaps hours later, and without an audit record.
+        for AdminCommand { command, reply } in
+            self.waiting.drain(..).filter(|waiting| !waiting.reply.is_closed())
+        {
             origins.push(Origin::Admin(reply));
             commands.push(command);
         }

@@ -109,6 +109,8 @@ fn lists_are_filtered_in_every_form_and_fit_the_terminal() {
         ("events", "subject=pair", "pair", "store-1"),
         ("leases", "state!=active", "", "ACTIVE"),
         ("hosts", "name=printer", "printer", "scanner"),
+        ("hosts --limit 1", "name=scanner", "scanner", "printer"),
+        ("leases --limit 1", "ia=pd", "prefixes", "addresses"),
         ("nodes", "reachable=yes", "store-1", "store-2"),
     ] {
         for form in ["table", "json", "yaml"] {

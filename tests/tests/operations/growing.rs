@@ -73,6 +73,8 @@ fn lost_nodes_are_replaced_under_the_same_or_another_name_and_a_node_moves() {
         site.expect_refusal(&replace, 5, "store-3 answers");
         site.write_profile(&["store-1", "store-2"]);
         site.kill("store-3");
+        let with_voter = ["nodes", "replace", "store-3", &site.address("store-2"), "--with", "store-2"];
+        site.expect_refusal(&with_voter, 5, "store-2 votes already");
         assert_eq!(site.ask(&replace)["changed"], true);
         assert_eq!(site.ask(&replace)["changed"], false);
         site.expect_event("store-3", "replaced by store-4");

@@ -240,8 +240,12 @@ fn span_text(span: TimeSpan) -> String {
     }
 }
 
+pub(super) fn is_told(gap: &TimeSpan) -> bool {
+    gap.until_unix_ms.saturating_sub(gap.from_unix_ms) >= GAP_MIN_MS
+}
+
 fn tell_missing(node: &str, missing: &[TimeSpan]) {
-    for gap in missing.iter().filter(|gap| gap.until_unix_ms.saturating_sub(gap.from_unix_ms) >= GAP_MIN_MS) {
+    for gap in missing.iter().filter(|gap| is_told(gap)) {
         output::tell(format_args!("warning: {node} has no history {}", span_text(*gap)));
     }
 }

@@ -64,7 +64,7 @@ impl Serialize for HostView {
 }
 
 /// Reads hosts piece by piece, until `take` wants no more.
-async fn each(
+pub(in crate::admin) async fn each(
     access: &StoreAccess,
     mut request: v1::ListHostsRequest,
     mut take: impl FnMut(v1::HostInfo) -> bool,
@@ -103,18 +103,19 @@ pub(super) async fn list(
     } else {
         vec![filter.name.as_slice().to_vec()]
     };
-    let mut hosts = Vec::new();
+    let (mut hosts, mut filtered) = (Vec::new(), Ok(()));
     for names in pieces {
         let request = v1::ListHostsRequest { stale, names, at: filter.address.map(Into::into), from: None };
         let take = |info: v1::HostInfo| {
             let mut values = notation.values(info.host.unwrap_or_default());
             values.shrink_to_fit();
-            hosts.push(HostView { values, source: if info.in_file { "file" } else { "store" } });
-            hosts.len() < limit
+            let view = HostView { values, source: if info.in_file { "file" } else { "store" } };
+            filtered = command.filter.kept([view]).map(|kept| hosts.extend(kept));
+            filtered.is_ok() && hosts.len() < limit
         };
         each(access, request, take).await?;
     }
-    let hosts = command.filter.kept(hosts)?;
+    filtered?;
     print(command, &ListView { hosts, waits: waits.into_iter().map(WaitView::of).collect() }, lines)
 }
 

@@ -4,7 +4,7 @@
 
 mod change;
 mod columns;
-mod list;
+pub(super) mod list;
 mod names;
 mod sheet;
 mod units;
@@ -161,7 +161,7 @@ pub(super) async fn act(
 }
 
 /// The notation with the options that the network in force defines.
-async fn notation(access: &StoreAccess, stale: bool) -> Result<HostNotation, Failure> {
+pub(super) async fn notation(access: &StoreAccess, stale: bool) -> Result<HostNotation, Failure> {
     let request = v1::ShowNetworkRequest { stale, version: 0 };
     Ok(HostNotation::new(
         &access.call(async |mut store| store.show_network(request).await).await?.definitions,

@@ -5,10 +5,11 @@
 
 use leasehold_proto::v1;
 
-use super::apply::as_file;
+use super::as_file;
 use super::version_of;
+use crate::admin::confirm;
 use crate::admin::connect::StoreAccess;
-use crate::admin::patience::{Waiting, confirm, through_elections};
+use crate::admin::patience::{Waiting, through_elections};
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 
@@ -62,7 +63,7 @@ pub(in crate::admin) async fn retire(
     let plan = format!(
         "{name} will give its addresses back, leave its clients to its partners, and be taken out of the network."
     );
-    confirm(&plan, yes)?;
+    confirm::plan(&plan, yes)?;
     set_draining(access, name, true).await?;
     let taken_out = take_out(access, name).await.map_err(|failure| Failure {
         message: format!("{failure}\n{name} stays drained: repeat this command, or undrain it"),

@@ -7,8 +7,9 @@
 mod apply;
 pub(super) mod frontends;
 mod only;
+pub(super) mod plan;
 mod unserved;
-mod view;
+pub(super) mod view;
 
 use std::path::PathBuf;
 
@@ -18,9 +19,11 @@ use leasehold_proto::v1;
 
 use super::connect::{AdminError, StoreAccess};
 use super::{AdminCommand, print, print_all};
-use crate::config::{ConfigErrors, NetworkConfig, differences, in_place_of, network_toml, network_view};
+use crate::config::{
+    Checked, ConfigErrors, NetworkConfig, differences, in_place_of, network_toml, network_view,
+};
 use crate::exit::{ExitKind, Failure};
-use apply::{apply, as_file};
+use apply::apply;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum NetworkAction {
@@ -146,7 +149,11 @@ pub(super) async fn act(
 }
 
 /// A version of the configuration as the store has it. 0 is what is in force.
-async fn version_of(access: &StoreAccess, version: u64, stale: bool) -> Result<v1::Network, AdminError> {
+pub(super) async fn version_of(
+    access: &StoreAccess,
+    version: u64,
+    stale: bool,
+) -> Result<v1::Network, AdminError> {
     let request = v1::ShowNetworkRequest { stale, version };
     let network = access.call(async |mut store| store.show_network(request).await).await?;
     if version != 0 && network.version != version {
@@ -156,15 +163,25 @@ async fn version_of(access: &StoreAccess, version: u64, stale: bool) -> Result<v
     Ok(network)
 }
 
+/// A version as the text of a network file.
+pub(super) fn as_text(stored: &v1::Network) -> Result<String, Failure> {
+    network_toml(&understood(Network::from_wire(stored))?).map_err(other)
+}
+
+/// A version as if it were read from a file.
+fn as_file(stored: &v1::Network) -> Result<Checked<NetworkConfig>, Failure> {
+    NetworkConfig::check_text(&format!("version {}", stored.version), &as_text(stored)?).map_err(wrong_file)
+}
+
 /// A configuration that came from the store.
-fn understood(read: Result<Network, Vec<NetworkError>>) -> Result<Network, Failure> {
+pub(super) fn understood(read: Result<Network, Vec<NetworkError>>) -> Result<Network, Failure> {
     read.map_err(|errors| {
         let list: Vec<String> = errors.iter().map(ToString::to_string).collect();
         other(format!("the store's configuration is not one this version understands: {}", list.join("; ")))
     })
 }
 
-fn wrong_file(errors: ConfigErrors) -> Failure {
+pub(super) fn wrong_file(errors: ConfigErrors) -> Failure {
     Failure::new(ExitKind::Configuration, errors)
 }
 

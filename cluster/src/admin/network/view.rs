@@ -12,13 +12,13 @@ use crate::output::harmless;
 
 /// The outcome of `network apply`.
 #[derive(Debug, Serialize)]
-pub(super) struct AppliedView {
-    pub(super) version: u64,
+pub(in crate::admin) struct AppliedView {
+    pub(in crate::admin) version: u64,
     pub(super) dry_run: bool,
     /// The pools in force until now whose clients will notice the change.
     pub(super) changes: Vec<PoolChangeView>,
     /// What changes, a line each. `None` if nothing was in force before.
-    pub(super) differences: Option<Vec<String>>,
+    pub(in crate::admin) differences: Option<Vec<String>>,
     /// The relationships with leases that no running frontend would serve, a line each.
     pub(super) unserved: Vec<String>,
     /// With `--only`: what the whole file would change besides.
@@ -62,7 +62,7 @@ impl AppliedView {
 }
 
 /// A version of the network that an operator applied.
-pub(super) fn version(info: &v1::NetworkVersionInfo) -> JsonRecord {
+pub(in crate::admin) fn version(info: &v1::NetworkVersionInfo) -> JsonRecord {
     let about = info.about.clone().unwrap_or_default();
     JsonRecord(vec![
         ("version", info.version.into()),
@@ -78,7 +78,7 @@ pub(super) fn time_of_day(unix_ms: u64) -> Option<String> {
     OffsetDateTime::from_unix_timestamp(secs).ok()?.format(&Rfc3339).ok()
 }
 
-pub(super) fn applied(view: &AppliedView) -> String {
+pub(in crate::admin) fn applied(view: &AppliedView) -> String {
     if !view.dry_run {
         let waits = view.waits.as_ref().map(|all| format!("\n{}", waits::summary(all))).unwrap_or_default();
         return format!("Network version {} is in force.{waits}", view.version);
@@ -97,7 +97,12 @@ pub(super) fn changes(view: &AppliedView) -> impl Iterator<Item = String> {
     let left_out = (!view.left_out.is_empty()).then(|| {
         format!("Left for an apply without --only:\n{}", differences(&view.left_out, DIFFERENCES_MAX))
     });
-    lines.into_iter().chain(pool_changes(view)).chain(view.unserved.iter().cloned()).chain(left_out)
+    lines.into_iter().chain(effects(view)).chain(left_out)
+}
+
+/// What clients will notice, a line each.
+pub(in crate::admin) fn effects(view: &AppliedView) -> impl Iterator<Item = String> {
+    pool_changes(view).chain(view.unserved.iter().cloned())
 }
 
 /// What differs between two networks. Of more than `max` lines, the rest is only counted.

@@ -6,8 +6,8 @@
 
 #[cfg(test)]
 mod tests;
-mod text;
-mod view;
+pub(super) mod text;
+pub(super) mod view;
 
 use std::io::Write;
 use std::net::Ipv6Addr;
@@ -97,8 +97,19 @@ pub(super) async fn run(
     arguments: &TraceArguments,
     out: &mut impl Write,
 ) -> Result<(), Failure> {
-    let client = arguments.client.client().as_ref().map(Into::into);
-    let until = Instant::now() + arguments.span;
+    let print = async |line: &Line| print_to(out, output.one_of_many(line, text::block)?);
+    each_line(access, arguments.client.client(), arguments.span, print).await
+}
+
+/// Hands each line to `take`, until the time is over.
+pub(super) async fn each_line(
+    access: &StoreAccess,
+    client: Option<TracedClient>,
+    span: Duration,
+    mut take: impl AsyncFnMut(&Line) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let client = client.as_ref().map(Into::into);
+    let until = Instant::now() + span;
     let mut broken_at: Option<Instant> = None;
     loop {
         let left = until.saturating_duration_since(Instant::now());
@@ -109,7 +120,7 @@ pub(super) async fn run(
         }
         let request = v1::TraceRequest { client: client.clone(), span_ms };
         let why = match access.call(async |mut store| store.trace(request.clone()).await).await {
-            Ok(stream) => match follow(output, stream, out).await? {
+            Ok(stream) => match follow(stream, &mut take).await? {
                 Ended::InTime => return Ok(()),
                 Ended::Broken(why) => why,
             },
@@ -122,7 +133,7 @@ pub(super) async fn run(
             Err(error) => return Err(error.into()),
         };
         broken_at = Some(Instant::now());
-        write(output, &Line::Interrupted { reason: why }, out)?;
+        take(&Line::Interrupted { reason: why }).await?;
     }
 }
 
@@ -134,9 +145,8 @@ enum Ended {
 }
 
 async fn follow(
-    output: Output,
     mut stream: Streaming<v1::TraceAnswer>,
-    out: &mut impl Write,
+    take: &mut impl AsyncFnMut(&Line) -> Result<(), Failure>,
 ) -> Result<Ended, Failure> {
     loop {
         let answer = match stream.message().await {
@@ -148,11 +158,7 @@ async fn follow(
             Err(status) => return Err(Failure::new(ExitKind::Other, status.message())),
         };
         if let Some(line) = Line::of(&answer) {
-            write(output, &line, out)?;
+            take(&line).await?;
         }
     }
-}
-
-fn write(output: Output, line: &Line, out: &mut impl Write) -> Result<(), Failure> {
-    print_to(out, output.one_of_many(line, text::block)?)
 }

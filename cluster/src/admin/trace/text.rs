@@ -13,7 +13,7 @@ const DAY_MS: u64 = 86_400_000;
 const INFINITY_SECS: u32 = u32::MAX;
 
 /// One line or block, without its last line end.
-pub(super) fn block(line: &Line) -> String {
+pub(in crate::admin) fn block(line: &Line) -> String {
     match line {
         Line::Started { node, frontends } if frontends.is_empty() => {
             format!("-- {node} leads; no frontend is connected")

@@ -15,7 +15,7 @@ use super::super::view::{address, prefix_text};
 #[derive(Debug, Serialize)]
 #[serde(tag = "line", rename_all = "snake_case")]
 #[expect(clippy::large_enum_variant, reason = "lives for one line")]
-pub(super) enum Line {
+pub(in crate::admin) enum Line {
     /// The trace has begun: this node leads, and has told these frontends.
     Started { node: String, frontends: Vec<String> },
     /// One more frontend takes part.
@@ -47,7 +47,7 @@ impl Line {
 
 /// What a frontend decided on a message at one moment.
 #[derive(Debug, Serialize)]
-pub(super) struct Event {
+pub(in crate::admin) struct Event {
     pub(super) frontend: String,
     pub(super) number: u64,
     /// The earlier event about the same message.

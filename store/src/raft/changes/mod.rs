@@ -158,6 +158,22 @@ impl<R: Replicated> Step<'_, R> {
         }
         let mut leaving = self.named(name);
         leaving.retain(|member| member.raft_id != raft_id);
+        if let Some(voter) = self.now.members.iter().find(|member| member.raft_id == raft_id && member.voter)
+        {
+            if node.name != name {
+                return Err(Unfinished::Refused(format!(
+                    "{} votes already, so the store would have a node less. Give a new node with an empty data folder, or \
+                     run `leasehold admin nodes remove {name}`",
+                    node.name
+                )));
+            }
+            if voter.node != *node {
+                return Err(Unfinished::Refused(format!(
+                    "{node} has the data of that member, and replaces nobody: run `leasehold admin nodes move {name} {}`",
+                    node.address
+                )));
+            }
+        }
         for member in &leaving {
             self.need_silent(member).await?;
         }

@@ -119,6 +119,7 @@ impl AdminService {
         by: &str,
     ) -> Result<v1::DrainFrontendAnswer, Status> {
         let frontend = name(&request.frontend)?;
+        self.lead_to_change().await?;
         is_known(&lock(&self.replica), &frontend)?;
         match self.propose(Command::Drain { frontend: frontend.clone(), on: request.on }).await? {
             Outcome::Drained { changed } => {

@@ -130,7 +130,9 @@ impl MembersService {
                 return Err(Status::unavailable(format!("{why}: try again")));
             }
         };
-        let nodes = view::store_nodes(&node.metrics_now(), &node.processes());
+        let mut nodes = view::store_nodes(&node.metrics_now(), &node.processes());
+        // After a handover this node has just heard its successor, though its last calls as leader were broken off.
+        nodes.iter_mut().for_each(|node| node.reachable |= node.role == "leader");
         let warnings = words::warnings(&nodes);
         Ok(v1::MemberChange { changed, waits_for, nodes, warnings })
     }

@@ -1,4 +1,4 @@
-//! What `top` knows of the cluster: the latest answers of the store, and rates from the counters in them.
+//! What `top` and the console know of the cluster: the latest answers of the store, and rates from the counters in them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
@@ -6,7 +6,7 @@ use std::time::Instant;
 use leasehold_proto::histogram::STEPS_US;
 use leasehold_proto::v1;
 
-use crate::admin::connect::{AdminError, StoreAccess};
+use super::connect::{AdminError, StoreAccess};
 
 /// Rates and waits are those of this much of a frontend's time.
 const WINDOW_MS: u64 = 5_000;
@@ -16,60 +16,64 @@ const CURVE_MAX: usize = 500;
 
 /// The store's answers of one round.
 #[derive(Debug, Default)]
-pub(super) struct Look {
-    pub(super) status: v1::StatusAnswer,
-    pub(super) frontends: Vec<v1::FrontendInfo>,
-    pub(super) pools: Vec<v1::PoolInfo>,
+pub(crate) struct Look {
+    pub(crate) status: v1::StatusAnswer,
+    pub(crate) frontends: Vec<v1::FrontendInfo>,
+    pub(crate) pools: Vec<v1::PoolInfo>,
     /// Those that are new since the last round.
-    pub(super) events: Vec<v1::EventInfo>,
+    pub(crate) events: Vec<v1::EventInfo>,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Board {
-    pub(super) look: Look,
-    pub(super) looked_at: Option<Instant>,
+pub(crate) struct Board {
+    pub(crate) look: Look,
+    pub(crate) looked_at: Option<Instant>,
     /// Why the last round failed.
-    pub(super) problem: Option<String>,
+    pub(crate) problem: Option<String>,
     /// Newest first.
-    pub(super) events: VecDeque<v1::EventInfo>,
+    pub(crate) events: VecDeque<v1::EventInfo>,
     /// Answers a second of all frontends, in each round; newest first.
-    pub(super) curve: VecDeque<u64>,
+    pub(crate) curve: VecDeque<u64>,
     /// By the epoch of the session, so that the counters of two processes are never compared.
-    pub(super) samples: BTreeMap<u64, VecDeque<v1::FrontendActivity>>,
+    pub(crate) samples: BTreeMap<u64, VecDeque<v1::FrontendActivity>>,
 }
 
 /// What a frontend did lately.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Rates {
-    pub(super) messages: u64,
-    pub(super) answers: u64,
+pub(crate) struct Rates {
+    pub(crate) messages: u64,
+    pub(crate) answers: u64,
     /// The time within which half of the answers left, and 99 %, in microseconds. `u64::MAX`: beyond the last step.
-    pub(super) waits_us: [Option<u64>; 2],
+    pub(crate) waits_us: [Option<u64>; 2],
 }
 
 impl Look {
     /// `known`: the incarnation, and the number of the newest event, as [`Board::known`] has them.
-    pub(super) async fn take(access: &StoreAccess, known: (u32, u64)) -> Result<Self, AdminError> {
-        let status = access.call(async |mut store| store.status(v1::StatusRequest::default()).await).await?;
+    pub(crate) async fn take(
+        access: &StoreAccess,
+        known: (u32, u64),
+        stale: bool,
+    ) -> Result<Self, AdminError> {
+        let status = access.call(async |mut store| store.status(v1::StatusRequest { stale }).await).await?;
         let frontends = access
-            .call(async |mut store| store.list_frontends(v1::ListFrontendsRequest::default()).await)
+            .call(async |mut store| store.list_frontends(v1::ListFrontendsRequest { stale }).await)
             .await?;
         let pools =
-            access.call(async |mut store| store.list_pools(v1::ListPoolsRequest::default()).await).await?;
+            access.call(async |mut store| store.list_pools(v1::ListPoolsRequest { stale }).await).await?;
         // After a restore the numbers of events may begin anew.
         let after = if status.incarnation == known.0 { known.1 } else { 0 };
-        let request = || v1::ListEventsRequest { after, ..Default::default() };
-        let events = access.call(async |mut store| store.list_events(request()).await).await?;
+        let request = v1::ListEventsRequest { after, stale };
+        let events = access.call(async |mut store| store.list_events(request).await).await?;
         Ok(Self { status, frontends: frontends.frontends, pools: pools.pools, events: events.events })
     }
 }
 
 impl Board {
-    pub(super) fn known(&self) -> (u32, u64) {
+    pub(crate) fn known(&self) -> (u32, u64) {
         (self.look.status.incarnation, self.events.front().map_or(0, |event| event.number))
     }
 
-    pub(super) fn add(&mut self, mut look: Look) {
+    pub(crate) fn add(&mut self, mut look: Look) {
         if look.status.incarnation != self.look.status.incarnation {
             *self = Self::default();
         }
@@ -95,20 +99,20 @@ impl Board {
     }
 
     /// Answers a second of all frontends; `None` if no frontend's rates are known.
-    pub(super) fn answers(&self) -> Option<u64> {
+    pub(crate) fn answers(&self) -> Option<u64> {
         let rates = self.look.frontends.iter().filter_map(|frontend| self.rates(frontend));
         rates.map(|rates| rates.answers).reduce(u64::saturating_add)
     }
 
     /// Whether a later look would tell rates that are missing now.
-    pub(super) fn lacks_rates(&self) -> bool {
+    pub(crate) fn lacks_rates(&self) -> bool {
         let mut frontends = self.look.frontends.iter();
         frontends
             .any(|frontend| frontend.live && frontend.activity.is_some() && self.rates(frontend).is_none())
     }
 
     /// `None` unless the frontend is heard, and has told its counters twice.
-    pub(super) fn rates(&self, frontend: &v1::FrontendInfo) -> Option<Rates> {
+    pub(crate) fn rates(&self, frontend: &v1::FrontendInfo) -> Option<Rates> {
         let samples =
             self.samples.get(&frontend.epoch).filter(|samples| frontend.live && samples.len() > 1)?;
         let (old, new) = (samples.front()?, samples.back()?);
@@ -124,6 +128,16 @@ impl Board {
             answers: rate(old.answers, new.answers),
             waits_us: [50, 99].map(|percent| step_of(&counts, percent)),
         })
+    }
+}
+
+/// How a frontend stands, in a word or two.
+pub(crate) fn state_of(frontend: &v1::FrontendInfo) -> &'static str {
+    match super::table::session(frontend) {
+        "current" if !frontend.live => "not heard",
+        "current" if !frontend.links_down.is_empty() => "link down",
+        "current" => "live",
+        other => other,
     }
 }
 

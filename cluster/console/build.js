@@ -1,0 +1,33 @@
+// Bundles the page into built/, which the program includes. With --check it fails if built/ is not what the sources give.
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { basename } from "node:path";
+import { build } from "esbuild";
+
+const { outputFiles, metafile } = await build({
+  entryPoints: { console: "src/main.tsx" },
+  outdir: "built",
+  bundle: true,
+  minify: true,
+  lineLimit: 500,
+  target: ["chrome123", "firefox120", "safari17.5"],
+  legalComments: "none",
+  banner: { js: "/* The licenses of the packages in this file are in licenses.txt. */" },
+  metafile: true,
+  write: false,
+});
+
+const folders = Object.keys(metafile.inputs).map((path) => path.match(/^.*node_modules\/(@[^/]+\/)?[^/]+/)?.[0]);
+const licenses = [...new Set(folders.filter(Boolean))].sort().map((folder) => {
+  const { name, version, license } = JSON.parse(readFileSync(`${folder}/package.json`, "utf8"));
+  if (license !== "MIT") throw new Error(`${name} is under ${license}: see that the program may include it`);
+  const file = readdirSync(folder).find((file) => /^license/i.test(file));
+  return `${name} ${version}\n\n${readFileSync(`${folder}/${file}`, "utf8").trim()}\n`;
+});
+
+const files = outputFiles.map(({ path, text }) => [`built/${basename(path)}`, text]);
+for (const [path, text] of [...files, ["built/licenses.txt", licenses.join("\n-----\n\n")]]) {
+  // A file that stays as it is does not make cargo compile again.
+  if (existsSync(path) && readFileSync(path, "utf8") === text) continue;
+  if (process.argv.includes("--check")) throw new Error(`${path} is out of date: run \`make console\`, and commit it`);
+  writeFileSync(path, text);
+}

@@ -1,0 +1,113 @@
+import { useEffect, useRef } from "react";
+import { Client } from "./clients/Client";
+import { Search, SearchBox } from "./clients/Search";
+import { type Cluster, ClusterContext, usePolledCluster } from "./cluster";
+import { Events } from "./Events";
+import { DraftProvider } from "./network/draft";
+import { Network } from "./network/Network";
+import { Overview } from "./overview/Overview";
+import { Acts } from "./parts/Act";
+import { Problem } from "./parts/Problem";
+import { Theme } from "./parts/Theme";
+import { Pools } from "./pools/Pools";
+import { href, useRoute } from "./route";
+import { span } from "./words";
+
+const TITLES = new Map([
+  ["", "Overview"],
+  ["pools", "Pools"],
+  ["clients", "Clients"],
+  ["events", "Events"],
+  ["network", "Network"],
+]);
+
+export function App() {
+  const { cluster, error } = usePolledCluster();
+  const { page, subject } = useRoute();
+  const section = page === "client" ? "clients" : TITLES.has(page) ? page : "";
+  const main = useRef<HTMLElement>(null);
+  const name = cluster?.status.cluster;
+  useEffect(() => {
+    document.title = [TITLES.get(section), name, "Leasehold"].filter(Boolean).join(" · ");
+  }, [section, name]);
+  useEffect(() => {
+    // As after a real link: a screen reader, and the Tab key, go on at the new page.
+    const begin = () => {
+      main.current?.focus({ preventScroll: true });
+      scrollTo(0, 0);
+    };
+    addEventListener("hashchange", begin);
+    return () => removeEventListener("hashchange", begin);
+  }, []);
+  return (
+    <>
+      <header className="top">
+        <button type="button" className="skip" onClick={() => main.current?.focus()}>
+          Skip to the content
+        </button>
+        <p className="brand">
+          Leasehold <span title={cluster?.source}>{name}</span>
+        </p>
+        <nav aria-label="Pages">
+          {[...TITLES].map(([target, title]) => (
+            <a key={target} href={href(target)} aria-current={target === section ? "page" : undefined}>
+              {title}
+            </a>
+          ))}
+        </nav>
+        <SearchBox searched={page === "clients" ? subject : ""} />
+        {cluster?.user && <p className="quiet">{`${cluster.user.name} (${cluster.user.role})`}</p>}
+        <Theme />
+      </header>
+      <main ref={main} tabIndex={-1}>
+        {error ? <Problem>{error}</Problem> : cluster?.problem && <StoreProblem cluster={cluster} />}
+        {cluster ? (
+          <ClusterContext value={cluster}>
+            <Acts>
+              <DraftProvider>
+                <Page page={page} subject={subject} />
+              </DraftProvider>
+            </Acts>
+          </ClusterContext>
+        ) : (
+          <h1>{error ? "Not connected" : "Connecting…"}</h1>
+        )}
+      </main>
+      <footer className="quiet">
+        {cluster && `Connected by ${cluster.source}. `}
+        <a href="licenses.txt">Licenses</a>
+      </footer>
+    </>
+  );
+}
+
+function StoreProblem({ cluster }: { cluster: Cluster }) {
+  // The details change each second, and stand outside the alert so that they are not read out each time.
+  return (
+    <div className="note bad">
+      <p role="alert">
+        <strong>The store's leader does not answer.</strong> Frontends go on serving from their reserves, and this page
+        cannot see them.
+      </p>
+      <p>{`This is what ${cluster.status.node} knew ${span(cluster.age_ms)} ago.`}</p>
+      <pre>{cluster.problem}</pre>
+    </div>
+  );
+}
+
+function Page({ page, subject }: { page: string; subject: string }) {
+  switch (page) {
+    case "pools":
+      return <Pools key={subject} opened={subject} />;
+    case "clients":
+      return <Search key={subject} text={subject} />;
+    case "client":
+      return <Client key={subject} duid={subject} />;
+    case "events":
+      return <Events />;
+    case "network":
+      return <Network />;
+    default:
+      return <Overview />;
+  }
+}

@@ -1,0 +1,50 @@
+import { useState } from "react";
+import { type ClusterEvent, useCluster } from "./cluster";
+import { moment } from "./words";
+
+export function Events() {
+  const { events } = useCluster();
+  const [filter, setFilter] = useState("");
+  const [onlyAlarms, setOnlyAlarms] = useState(false);
+  const fits = ({ subject, what, reason, alarm }: ClusterEvent) =>
+    (alarm || !onlyAlarms) && `${subject} ${what} ${reason}`.toLowerCase().includes(filter.trim().toLowerCase());
+  return (
+    <>
+      <h1>Events</h1>
+      <div className="row">
+        <label>
+          Filter <input type="search" value={filter} onChange={(event) => setFilter(event.target.value)} />
+        </label>
+        <label>
+          <input type="checkbox" checked={onlyAlarms} onChange={(event) => setOnlyAlarms(event.target.checked)} /> Only
+          alarms
+        </label>
+      </div>
+      <div className="card">
+        <EventList events={events.filter(fits)} />
+      </div>
+      <p className="quiet">
+        These are among the latest 200. <code>leasehold admin events</code> lists all that the store keeps.
+      </p>
+    </>
+  );
+}
+
+export function EventList({ events }: { events: ClusterEvent[] }) {
+  return (
+    <div role="log" aria-label="Events, newest first">
+      {events.length === 0 && <p className="quiet">No events.</p>}
+      <ol className="events">
+        {events.map((event) => (
+          <li key={event.number}>
+            <time className="quiet">{moment(event.time)}</time>
+            <span>
+              {event.alarm && <span className="tag bad">alarm</span>} <strong>{event.subject}</strong> {event.what}
+              {event.reason && <span className="quiet">: {event.reason}</span>}
+            </span>
+          </li>
+        ))}
+      </ol>
+    </div>
+  );
+}

@@ -1,0 +1,79 @@
+import { useEffect, useEffectEvent, useState } from "react";
+import { messageOf, post } from "../api";
+import { Problem } from "../parts/Problem";
+
+export interface Whom {
+  by: "duid" | "link_layer" | "peer";
+  value: string;
+}
+
+interface Block {
+  number: number;
+  is_message: boolean;
+  text: string;
+}
+
+const BLOCKS_MAX = 200;
+/** A change is in the store by this time after its message. */
+const SETTLED_MS = 1000;
+const BY = { duid: "DUID", link_layer: "hardware address, where a relay tells it,", peer: "own address" };
+
+async function* linesOf(response: Response) {
+  const reader = (response.body as ReadableStream).pipeThrough(new TextDecoderStream()).getReader();
+  let rest = "";
+  for (let piece = await reader.read(); !piece.done; piece = await reader.read()) {
+    const lines = (rest + piece.value).split("\n");
+    rest = lines.pop() ?? "";
+    yield* lines.map((line) => JSON.parse(line));
+  }
+}
+
+export function Trace({ whom: { by, value }, onMessage }: { whom: Whom; onMessage?: () => void }) {
+  const [isOn, setOn] = useState(false);
+  const [blocks, setBlocks] = useState<Block[]>([]);
+  const [error, setError] = useState<string>();
+  const tell = useEffectEvent(() => onMessage?.());
+  useEffect(() => {
+    if (!isOn) return;
+    const abort = new AbortController();
+    let timer: number | undefined;
+    const follow = async () => {
+      for await (const line of linesOf(await post("trace", { by, value }, abort.signal))) {
+        if (line.error) throw new Error(line.error);
+        setBlocks((old) => [{ ...line, number: (old[0]?.number ?? 0) + 1 }, ...old].slice(0, BLOCKS_MAX));
+        if (!line.is_message || timer) continue;
+        timer = window.setTimeout(() => {
+          timer = undefined;
+          tell();
+        }, SETTLED_MS);
+      }
+      throw new Error("its hour is over");
+    };
+    setError(undefined);
+    follow().catch((failure) => {
+      if (abort.signal.aborted) return;
+      setError(`the trace has ended: ${messageOf(failure)}`);
+      setOn(false);
+    });
+    return () => abort.abort();
+  }, [isOn, by, value]);
+  return (
+    <section className="card" aria-labelledby="trace">
+      <div className="row spread">
+        <h2 id="trace">Live trace</h2>
+        <button type="button" className={isOn ? "" : "main"} onClick={() => setOn(!isOn)}>
+          {isOn ? "Stop the trace" : "Start the trace"}
+        </button>
+      </div>
+      <p className="quiet">{`Each message with this ${BY[by]} and what a frontend decided. Newest first, times in UTC.`}</p>
+      <Problem>{error}</Problem>
+      <div role="log" aria-label="Messages" className="trace">
+        {blocks.map(({ number, is_message, text }) => (
+          <pre key={number} className={is_message ? "message" : "quiet"}>
+            {text}
+          </pre>
+        ))}
+      </div>
+    </section>
+  );
+}

@@ -1,0 +1,131 @@
+// What the process knows of the cluster, fetched each second.
+import { createContext, useContext, useEffect, useState } from "react";
+import { call, messageOf } from "./api";
+
+export interface Relationship {
+  name: string;
+  state: string;
+  reason: string | null;
+  primary: string;
+  secondary: string | null;
+}
+
+export interface Frontend {
+  info: { name: string; live: boolean; draining: boolean; links_down: string[]; dirty_leases: number; version: string };
+  state: string;
+  answers: number | null;
+  wait_us: number | null;
+  reserve: { pool: string; leases: number; lasts_ms: number | null } | null;
+}
+
+export interface StoreNode {
+  name: string;
+  address: string;
+  raft_id: number;
+  role: string;
+  reachable: boolean;
+}
+
+/** Counts of addresses or prefixes are text, since a pool may have 2^64. */
+export interface Pool {
+  pool: string;
+  id: number;
+  link: string | null;
+  relationship: string | null;
+  retired: boolean;
+  shrinking: boolean;
+  renew_only: boolean;
+  waits_after_restore: boolean;
+  slots: string;
+  granted: string;
+  closed: string;
+  free: string;
+  closed_for_ms: [number | null, number | null] | null;
+  leases: Record<string, number>;
+  shares: { frontend: string; granted: number; free: number }[];
+}
+
+export interface ClusterEvent {
+  number: number;
+  time: string | null;
+  subject: string;
+  what: string;
+  reason: string;
+  alarm: boolean;
+}
+
+export interface Point {
+  number: number;
+  unix_ms: number;
+  answers: Record<string, number>;
+  waits_us: [number | null, number | null];
+}
+
+export type Division = "hot-standby" | "load-balancing" | "any";
+
+export interface Cluster {
+  source: string;
+  /** Null in plain text, where everybody may do everything. */
+  user: { name: string; role: string } | null;
+  certificate_warning: string | null;
+  /** Why the last look failed. What the leader alone knows is then not known. */
+  problem: string | null;
+  age_ms: number;
+  status: {
+    cluster: string;
+    node: string;
+    network_version: number;
+    leases: Record<string, number>;
+    fixed_leases: number;
+    relationships: Relationship[];
+    warnings: string[];
+  };
+  divisions: Record<string, Division>;
+  nodes: StoreNode[];
+  frontends: Frontend[];
+  pools: Pool[];
+  events: ClusterEvent[];
+  points: Point[];
+}
+
+const PAUSE_MS = 1000;
+/** A process that is suspended must not leave the page looking live. */
+const PATIENCE_MS = 8000;
+const POINTS_MAX = 3600;
+/** A look takes less than this while the store answers. */
+const OLD_MS = 4000;
+
+export function usePolledCluster() {
+  const [state, setState] = useState<{ cluster?: Cluster; error?: string }>({});
+  useEffect(() => {
+    let points: Point[] = [];
+    let timer: number;
+    const look = async () => {
+      try {
+        const since = { point: points.at(-1)?.number ?? 0 };
+        const cluster = await call<Cluster>("overview", since, AbortSignal.timeout(PATIENCE_MS));
+        points = [...points, ...cluster.points].slice(-POINTS_MAX);
+        if (cluster.age_ms > OLD_MS) cluster.problem ??= "the store is slow to answer";
+        setState({ cluster: { ...cluster, points } });
+      } catch (failure) {
+        const error = messageOf(failure);
+        points = [];
+        setState(({ cluster }) => ({ cluster: cluster && { ...cluster, problem: error }, error }));
+      }
+      timer = window.setTimeout(look, PAUSE_MS);
+    };
+    look();
+    return () => clearTimeout(timer);
+  }, []);
+  return state;
+}
+
+export const ClusterContext = createContext<Cluster | undefined>(undefined);
+
+export const useCluster = () => useContext(ClusterContext) as Cluster;
+
+/** Which buttons are worth showing. The store decides what is done. */
+export function useRights() {
+  const role = useCluster().user?.role ?? "admin";
+  return { mayOperate: role !== "viewer", mayApply: role === "admin" };
+}

@@ -1,0 +1,107 @@
+// What an edit would do. Only the text that was reviewed can be applied.
+import { type SubmitEvent, useRef, useState } from "react";
+import { call, messageOf } from "../api";
+import { useCluster, useRights } from "../cluster";
+import { Problem, Said } from "../parts/Problem";
+import { useFirst } from "../parts/Table";
+import { sentence } from "../words";
+import type { Draft } from "./draft";
+
+interface Plan {
+  /** Null if no network is in force. */
+  differences: string[] | null;
+  /** Null for those who may not apply: the store does not try it for them. */
+  effects: string[] | null;
+  warnings: string[];
+  is_felt: boolean;
+}
+
+interface Props {
+  draft: Draft;
+  onApplied: (text: string, version: number, said: string) => void;
+}
+
+export function Review({ draft: { text, base }, onApplied }: Props) {
+  const { mayApply } = useRights();
+  const { cluster } = useCluster().status;
+  const button = useRef<HTMLButtonElement>(null);
+  const [last, setLast] = useState<{ text: string; base: number; plan?: Plan; error?: string }>();
+  const [isBusy, setBusy] = useState(false);
+  const { plan, error } = last?.text === text && last.base === base ? last : { plan: undefined, error: undefined };
+  const run = async (work: () => Promise<Plan | undefined>) => {
+    if (isBusy) return;
+    setBusy(true);
+    try {
+      setLast({ text, base, plan: await work() });
+    } catch (failure) {
+      setLast({ text, base, error: messageOf(failure) });
+    }
+    setBusy(false);
+  };
+  const review = () => run(() => call<Plan>("review", { text, base, note: "" }));
+  const apply = (event: SubmitEvent<HTMLFormElement>) => {
+    event.preventDefault();
+    const note = new FormData(event.currentTarget).get("note");
+    // The form goes away, and the keyboard's place must not go with it.
+    button.current?.focus();
+    run(async () => {
+      const { version, said } = await call<{ version: number; said: string }>("apply", { text, base, note });
+      onApplied(text, version, said);
+      return undefined;
+    });
+  };
+  return (
+    <section className="card" aria-labelledby="review">
+      <div className="row spread">
+        <h2 id="review">What it would do</h2>
+        <button ref={button} type="button" className={plan ? "" : "main"} aria-disabled={isBusy} onClick={review}>
+          Review
+        </button>
+      </div>
+      <Problem>{error}</Problem>
+      <div aria-live="polite">
+        {isBusy && <p className="quiet">Waiting for the store…</p>}
+        {plan ? <Outcome plan={plan} /> : <p className="quiet">A review changes nothing.</p>}
+      </div>
+      {plan && mayApply && plan.differences?.length !== 0 && (
+        <form onSubmit={apply} className="apply">
+          <label>
+            Why, for the list of versions <input name="note" maxLength={250} />
+          </label>
+          {plan.is_felt && (
+            <label>
+              <input type="checkbox" required /> I know that clients will notice this
+            </label>
+          )}
+          <button type="submit" className="main" aria-disabled={isBusy}>{`Apply to ${cluster}`}</button>
+        </form>
+      )}
+    </section>
+  );
+}
+
+function Outcome({ plan: { differences, effects, warnings, is_felt } }: { plan: Plan }) {
+  const list = (label: string, lines: string[], tone: string) =>
+    lines.length > 0 && (
+      <ul aria-label={label} className={`note ${tone}`}>
+        {[...new Set(lines)].map((line) => (
+          <li key={line}>
+            <Said>{sentence(line)}</Said>
+          </li>
+        ))}
+      </ul>
+    );
+  const [shown, more] = useFirst(differences ?? [], "differences", 50);
+  return (
+    <>
+      {differences === null && <p>This will be the first network.</p>}
+      {differences?.length === 0 && <p>It is the same as what is in force.</p>}
+      {shown.length > 0 && <pre className="differences">{shown.join("\n")}</pre>}
+      {more}
+      {list("What clients will notice", effects ?? [], "bad")}
+      {list("Warnings", warnings, "warn")}
+      {effects === null && <p className="quiet">Only an admin can see what becomes of leases, and apply it.</p>}
+      {effects && !is_felt && shown.length > 0 && <p>No client loses its lease or its server.</p>}
+    </>
+  );
+}

@@ -1,0 +1,70 @@
+import { useCluster } from "../cluster";
+import { EventList } from "../Events";
+import { Said } from "../parts/Problem";
+import { Facts } from "../parts/Table";
+import { fullestFirst, PoolRow } from "../pools/Pools";
+import { href } from "../route";
+import { count, sentence } from "../words";
+import { Curves } from "./Curves";
+import { Picture } from "./Picture";
+
+const POOLS_SHOWN = 6;
+const EVENTS_SHOWN = 8;
+
+export function Overview() {
+  const { status, problem, certificate_warning, frontends, nodes, pools, events } = useCluster();
+  const own = certificate_warning ? [`your certificate: ${certificate_warning}`] : [];
+  const warnings = [...new Set([...status.warnings, ...own])];
+  const rates = frontends.flatMap(({ answers }) => answers ?? []);
+  const of = (good: unknown[], all: unknown[]) => (problem ? "?" : `${good.length} of ${all.length}`);
+  const [heard, reached] = [frontends.filter(({ info }) => info.live), nodes.filter((node) => node.reachable)];
+  return (
+    <>
+      <h1>Overview</h1>
+      {status.network_version === 0 && (
+        <p className="note warn">
+          No network is in force, so no client is served. <a href={href("network")}>Write or open one.</a>
+        </p>
+      )}
+      {warnings.length > 0 && (
+        <ul className="note warn" aria-label="Warnings">
+          {warnings.map((warning) => (
+            <li key={warning}>
+              <Said>{sentence(warning)}</Said>
+            </li>
+          ))}
+        </ul>
+      )}
+      <div className="figures">
+        <Facts
+          facts={{
+            "Active leases": count((status.leases.ACTIVE ?? 0) + status.fixed_leases),
+            "Answers a second": problem || rates.length === 0 ? "?" : count(rates.reduce((a, b) => a + b)),
+            "Frontends heard": of(heard, frontends),
+            "Store nodes heard": of(reached, nodes),
+          }}
+        />
+      </div>
+      <Picture />
+      <Curves />
+      <div className="halves">
+        <section className="card" aria-labelledby="fullest">
+          <h2 id="fullest">Fullest pools</h2>
+          {fullestFirst(pools)
+            .slice(0, POOLS_SHOWN)
+            .map((pool) => (
+              <a key={pool.id} className="pool" href={href("pools", pool.pool)}>
+                <PoolRow pool={pool} />
+              </a>
+            ))}
+          <a href={href("pools")}>All pools</a>
+        </section>
+        <section className="card" aria-labelledby="latest">
+          <h2 id="latest">Latest events</h2>
+          <EventList events={events.slice(0, EVENTS_SHOWN)} />
+          <a href={href("events")}>More events</a>
+        </section>
+      </div>
+    </>
+  );
+}

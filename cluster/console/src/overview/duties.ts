@@ -1,0 +1,38 @@
+// Who answers the clients of a relationship, as far as the store's leader can tell.
+import type { Cluster, Frontend, Relationship } from "../cluster";
+
+export interface Duty {
+  frontend: string;
+  line: "answers" | "stands-by" | "broken";
+  words: string;
+}
+
+const serves = (frontend?: Frontend) => frontend?.info.live && !frontend.info.draining;
+
+/** `links` are those of the relationship's pools. */
+export function dutiesOf(pair: Relationship, links: string[], { frontends, divisions, problem }: Cluster): Duty[] {
+  const names = pair.secondary ? [pair.primary, pair.secondary] : [pair.primary];
+  const partners = names.map((name) => frontends.find(({ info }) => info.name === name));
+  // Each entry of `links_down` is a link's name, a colon and the reason.
+  const down = partners.map((partner) =>
+    links.filter((link) => partner?.info.links_down.some((entry) => entry.startsWith(`${link}: `))),
+  );
+  return names.map((frontend, at) => {
+    const duty = (line: Duty["line"], words: string) => ({ frontend, line, words });
+    const [own, other, ownDown = [], otherDown = []] = [partners[at], partners[1 - at], down[at], down[1 - at]];
+    if (problem) return duty("stands-by", "is not seen");
+    if (own?.info.draining) return duty("stands-by", "is drained");
+    if (!serves(own)) return duty("broken", `is ${own?.state ?? "never seen"}`);
+    if (links.length > 0 && ownDown.length === links.length) return duty("broken", "does not hear these links");
+    const but = ownDown.length > 0 ? `, but not on ${ownDown.join(", ")}` : "";
+    const takenOver = otherDown.filter((link) => !ownDown.includes(link));
+    const alone = takenOver.length > 0 ? `, and alone on ${takenOver.join(", ")}` : "";
+    if (!serves(other) || (links.length > 0 && takenOver.length === links.length)) {
+      return duty("answers", `answers all${but}`);
+    }
+    if (divisions[pair.name] === "any") return duty("answers", `answers what reaches it${but}`);
+    if (divisions[pair.name] === "load-balancing") return duty("answers", `answers half${but}${alone}`);
+    if (at === 0) return duty("answers", `answers all${but}`);
+    return alone ? duty("answers", `answers on ${takenOver.join(", ")}`) : duty("stands-by", "stands by");
+  });
+}

@@ -1,0 +1,60 @@
+import { type ReactNode, useState } from "react";
+import { count } from "../words";
+
+/** The first items of a list that may be long, and a button for more. */
+export function useFirst<T>(items: T[], what: string, step: number): [T[], ReactNode] {
+  const [shown, setShown] = useState(step);
+  const more = items.length > shown && (
+    <button type="button" onClick={() => setShown(shown * 2)}>
+      {`Show more of the ${count(items.length)} ${what}`}
+    </button>
+  );
+  return [items.slice(0, shown), more];
+}
+
+/** A table that scrolls by itself where the screen is narrow. */
+export function Table({ what, head, rows }: { what: string; head: string[]; rows: ReactNode[][] }) {
+  const [shown, more] = useFirst(rows, what, 25);
+  return (
+    <>
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}
+      <section className="scrolls" aria-label={`Table of ${what}`} tabIndex={0}>
+        <table>
+          <thead>
+            <tr>
+              {head.map((title) => (
+                <th key={title}>{title}</th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {shown.map((cells, row) => (
+              // biome-ignore lint/suspicious/noArrayIndexKey: rows keep no state
+              <tr key={row}>
+                {head.map((title, at) => (
+                  <td key={title}>{cells[at]}</td>
+                ))}
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </section>
+      {more}
+    </>
+  );
+}
+
+/** Named values. Those that are empty are left out. */
+export function Facts({ facts }: { facts: Record<string, ReactNode> }) {
+  const known = Object.entries(facts).filter(([, value]) => value || value === 0);
+  return (
+    <dl className="facts">
+      {known.map(([name, value]) => (
+        <div key={name}>
+          <dt>{name}</dt>
+          <dd>{value}</dd>
+        </div>
+      ))}
+    </dl>
+  );
+}

@@ -1,0 +1,121 @@
+import { useState } from "react";
+import { type Pool, useCluster } from "../cluster";
+import { Facts, useFirst } from "../parts/Table";
+import { count, span } from "../words";
+import { Ranges } from "./Ranges";
+
+/** From this fill on the store calls a pool nearly full. */
+const NEARLY_FULL = 0.95;
+
+/** Ended leases count too, as long as nobody else may get their addresses. */
+function inUse({ leases }: Pool): number {
+  return Object.entries(leases).reduce((sum, [state, count]) => sum + (state.startsWith("FREE") ? 0 : count), 0);
+}
+
+const fill = (pool: Pool) => Math.min(1, inUse(pool) / Number(pool.slots) || 0);
+
+export const fullestFirst = (pools: Pool[]) => pools.toSorted((a, b) => +a.retired - +b.retired || fill(b) - fill(a));
+
+export function Pools({ opened }: { opened: string }) {
+  const { pools } = useCluster();
+  const [filter, setFilter] = useState(opened);
+  const [isByFill, setByFill] = useState(false);
+  const wanted = filter.trim().toLowerCase();
+  const fitting = pools.filter((pool) => `${pool.pool} ${pool.link ?? ""}`.toLowerCase().includes(wanted));
+  const [shown, more] = useFirst(isByFill ? fullestFirst(fitting) : fitting, "pools", 50);
+  return (
+    <>
+      <h1>Pools</h1>
+      <div className="row">
+        <label>
+          Pool or link <input type="search" value={filter} onChange={(event) => setFilter(event.target.value)} />
+        </label>
+        <label>
+          <input type="checkbox" checked={isByFill} onChange={(event) => setByFill(event.target.checked)} /> Fullest
+          first
+        </label>
+        <ul className="legend" aria-label="Colours of the bars">
+          <li>
+            <i className="active" /> active
+          </li>
+          <li>
+            <i className="ended" /> ended, and not free yet
+          </li>
+        </ul>
+      </div>
+      {shown.length === 0 && <p className="quiet">No pool.</p>}
+      {shown.map((pool) => (
+        <PoolCard key={pool.id} pool={pool} isFirstOpen={pool.pool === opened} />
+      ))}
+      {more}
+    </>
+  );
+}
+
+export function PoolRow({ pool }: { pool: Pool }) {
+  const [share, used, active] = [fill(pool), inUse(pool), pool.leases.ACTIVE ?? 0];
+  const width = (leases: number) => ({ width: `${(100 * leases) / Number(pool.slots)}%`, minWidth: leases && 2 });
+  const tags = {
+    retired: pool.retired,
+    shrinks: pool.shrinking,
+    "no new clients": pool.renew_only,
+    "waits after a restore": pool.waits_after_restore,
+    "closed ranges": pool.closed !== "0",
+  };
+  const isNearlyFull = share >= NEARLY_FULL && !pool.retired;
+  return (
+    <>
+      <span className="row spread">
+        <span>
+          <strong>{pool.pool}</strong> {isNearlyFull && <span className="tag bad">{share < 1 && "nearly "}full</span>}
+          {Object.entries(tags).map(
+            ([name, holds]) =>
+              holds && (
+                <span key={name} className="tag warn">
+                  {name}
+                </span>
+              ),
+          )}
+        </span>
+        <span className="quiet">{`${Math.floor(share * 100)} %, ${count(used)} of ${count(pool.slots)}`}</span>
+      </span>
+      <span className={`bar ${isNearlyFull ? "full" : ""}`}>
+        <i className="active" style={width(active)} />
+        <i className="ended" style={width(used - active)} />
+      </span>
+    </>
+  );
+}
+
+function PoolCard({ pool, isFirstOpen }: { pool: Pool; isFirstOpen: boolean }) {
+  const [isOpen, setOpen] = useState(isFirstOpen);
+  const opens = pool.closed_for_ms?.[1];
+  const until = typeof opens === "number" ? `the last opens in ${span(opens)}` : "until an operator acts";
+  const shares = pool.shares.map(({ frontend, free }) => `${frontend} ${count(free)}`);
+  const leases = Object.entries(pool.leases).map(([state, leases]) => `${count(leases)} ${state.toLowerCase()}`);
+  return (
+    <details className="card" open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>
+        <span className="pool">
+          <PoolRow pool={pool} />
+        </span>
+      </summary>
+      {isOpen && (
+        <>
+          <Facts
+            facts={{
+              Link: pool.link,
+              Relationship: pool.relationship,
+              Records: leases.join(", "),
+              "Granted to frontends": count(pool.granted),
+              "Free in their ranges": shares.join(", "),
+              "Not granted": count(pool.free),
+              Closed: pool.closed !== "0" && `${count(pool.closed)}; ${until}`,
+            }}
+          />
+          <Ranges pool={pool.pool} />
+        </>
+      )}
+    </details>
+  );
+}

@@ -1,0 +1,41 @@
+import { useCall } from "../api";
+import { Problem } from "../parts/Problem";
+import { Table } from "../parts/Table";
+import { count } from "../words";
+
+interface Range {
+  slice: number;
+  first: string;
+  last: string;
+  length_bits: number;
+  state: string;
+  frontend: string | null;
+  leases: number;
+  slots: string;
+}
+
+/** The store counts the leases of each range for this, so it is asked less often than for the pools. */
+const PAUSE_MS = 5000;
+
+export function Ranges({ pool }: { pool: string }) {
+  const { answer: ranges, error } = useCall<Range[]>("ranges", { pool }, PAUSE_MS);
+  const row = ({ first, last, length_bits, state, frontend, leases, slots }: Range) => [
+    <code key="range">{`${first === last ? first : `${first} – ${last}`}${length_bits < 128 ? `, as /${length_bits}` : ""}`}</code>,
+    <span key="state" className={`tag ${state === "closed" ? "warn" : state === "granted" ? "good" : ""}`}>
+      {state}
+    </span>,
+    frontend,
+    `${count(leases)} of ${count(slots)}`,
+    <span key="bar" className="bar">
+      <i className="active" style={{ width: `${(100 * leases) / Number(slots)}%` }} />
+    </span>,
+  ];
+  const head = ["Range", "State", "Owner", "Records", "Fill"];
+  return (
+    <>
+      <Problem>{error}</Problem>
+      {ranges?.length === 0 && <p className="quiet">No range was granted yet.</p>}
+      {ranges?.[0] && <Table what={`ranges of ${pool}`} head={head} rows={ranges.map(row)} />}
+    </>
+  );
+}

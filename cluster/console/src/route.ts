@@ -1,0 +1,18 @@
+// The place in the console stands after the `#`, so that Back, reload and bookmarks work.
+import { useSyncExternalStore } from "react";
+
+export const href = (page: string, subject?: string) => `#/${page}${subject ? `/${encodeURIComponent(subject)}` : ""}`;
+
+function subscribe(changed: () => void) {
+  addEventListener("hashchange", changed);
+  return () => removeEventListener("hashchange", changed);
+}
+
+export function useRoute() {
+  const [, page = "", ...rest] = useSyncExternalStore(subscribe, () => location.hash).split("/");
+  try {
+    return { page, subject: decodeURIComponent(rest.join("/")) };
+  } catch {
+    return { page, subject: rest.join("/") };
+  }
+}

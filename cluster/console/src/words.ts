@@ -1,0 +1,49 @@
+// Numbers and times as people read them.
+
+const grouped = new Intl.NumberFormat("en");
+
+/** A pool may have 2^64 addresses, and nobody reads twenty digits. */
+export function count(value: number | string): string {
+  const number = Number(value);
+  if (number < 1e12) return grouped.format(number);
+  const bits = Math.log2(number);
+  return Math.abs(bits - Math.round(bits)) < 1e-6 ? `2^${Math.round(bits)}` : number.toExponential(1);
+}
+
+export const counted = (number: number, what: string) => `${count(number)} ${what}${number === 1 ? "" : "s"}`;
+
+const UNITS = [
+  ["d", 86_400],
+  ["h", 3600],
+  ["min", 60],
+  ["s", 1],
+] as const;
+
+/** The two largest units. */
+export function span(ms: number): string {
+  const seconds = Math.round(Math.abs(ms) / 1000);
+  const at = UNITS.findIndex(([, length]) => seconds >= length);
+  const [unit, length] = UNITS[at] ?? ["s", 1];
+  const next = at < 0 ? undefined : UNITS[at + 1];
+  const rest = next && Math.floor((seconds % length) / next[1]);
+  return `${Math.floor(seconds / length)} ${unit}${rest ? ` ${rest} ${next[0]}` : ""}`;
+}
+
+/** Frontends count waits in steps, and this is the end of the last one. */
+export const WAIT_MAX_US = 5_000_000;
+
+export function micros(us: number): string {
+  return us < 1000 ? `${us} µs` : us < 1e6 ? `${us / 1000} ms` : `${us / 1e6} s`;
+}
+
+export const wait = (us: number) => (us > WAIT_MAX_US ? `over ${micros(WAIT_MAX_US)}` : `≤ ${micros(us)}`);
+
+// Swedish has the order of ISO 8601, with a space for the T.
+const local = new Intl.DateTimeFormat("sv", { dateStyle: "short", timeStyle: "medium" });
+
+/** In the browser's time zone. */
+export const moment = (iso: string | null) => (iso ? local.format(new Date(iso)) : "");
+
+export const colons = (hex: string) => hex.replace(/(..)(?=.)/g, "$1:");
+
+export const sentence = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);

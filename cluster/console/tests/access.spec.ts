@@ -1,0 +1,136 @@
+import { once } from "node:events";
+import { existsSync, readFileSync, statSync } from "node:fs";
+import { createServer, type OutgoingHttpHeaders, request } from "node:http";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import { expect } from "@playwright/test";
+import { box, go, test } from "./fixtures";
+import { NETWORK } from "./site";
+
+const DRAIN = JSON.stringify({ act: "drain", frontend: "fe-b", on: true });
+const keyOf = (link: string) => ({ Authorization: `Bearer ${link.split("key=")[1]}` });
+
+async function status(link: string, name: string, headers: OutgoingHttpHeaders, body: string) {
+  const [response] = await once(
+    request(new URL(`api/${name}`, link), { method: "POST", headers }).end(body),
+    "response",
+  );
+  return response.resume().statusCode;
+}
+
+test("it listens on loopback only, and answers only its own page with the key", async ({ link }) => {
+  const { port } = new URL(link);
+  const listening = ["tcp", "tcp6"].flatMap((table) => readFileSync(`/proc/net/${table}`, "utf8").split("\n"));
+  const own = new RegExp(`(\\w+):0*${Number(port).toString(16)} \\S+ 0A `, "i");
+  expect(listening.flatMap((line) => line.match(own)?.[1] ?? [])).toEqual(["0100007F"]);
+  const key = keyOf(link);
+  for (const [headers, expected] of [
+    [key, 200],
+    [{ ...key, Host: "localhost:8000", Origin: "http://localhost:8000" }, 200],
+    [{}, 401],
+    [{ Authorization: key.Authorization.slice(0, -1) }, 401],
+    [{ Authorization: `Bearer ${"0".repeat(32)}` }, 401],
+    [{ ...key, Host: `rebound.example:${port}` }, 403],
+    [{ ...key, Origin: "http://127.0.0.1:1" }, 403],
+    [{ ...key, Origin: "null" }, 403],
+  ] as const) {
+    expect(await status(link, "overview", headers, `{"point":0}`), JSON.stringify(headers)).toBe(expected);
+  }
+  expect(await status(link, "act", key, "{")).toBe(400);
+});
+
+test("another page in the same browser can neither act, nor read, nor frame it", async ({ page, link, site }) => {
+  expect(page.url()).not.toContain("key");
+  const server = createServer((_, response) => response.setHeader("content-type", "text/html").end("<p>Other"));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const other = await page.context().newPage();
+  await other.goto(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`);
+  server.close();
+  const before = await site.admin("audit");
+  // It even knows the key.
+  const given = { origin: new URL(link).origin, headers: keyOf(link), body: DRAIN };
+  const outcomes = await other.evaluate(async ({ origin, headers, body }) => {
+    const frame = document.body.appendChild(Object.assign(document.createElement("iframe"), { src: origin }));
+    await new Promise((loaded) => frame.addEventListener("load", loaded));
+    const tries = await Promise.allSettled([
+      fetch(`${origin}/api/act`, { method: "POST", headers, body }),
+      fetch(`${origin}/api/act`, { method: "POST", mode: "no-cors", credentials: "include", body }),
+      fetch(`${origin}/console.js`),
+    ]);
+    return [localStorage.length, document.cookie, ...tries.map(({ status }) => status)];
+  }, given);
+  expect(outcomes).toEqual([0, "", "rejected", "rejected", "rejected"]);
+  expect(other.frames().map((frame) => frame.url())).not.toContain(`${given.origin}/`);
+  expect(await site.admin("audit")).toEqual(before);
+});
+
+test("the certificate's role decides what can be done", async ({ page, site }) => {
+  const link = await site.console("viewer", ["-c", "viewer.toml", "--no-browser"]);
+  await page.goto(link);
+  await expect(page.getByText("viewer (viewer)")).toBeVisible();
+  await expect(page.getByRole("main").getByRole("button")).toHaveCount(0);
+  expect(await status(link, "act", keyOf(link), DRAIN)).toBe(409);
+  await site.kill("viewer");
+
+  await page.goto(await site.console("operator", ["-c", "operator.toml", "--no-browser"]));
+  await expect(box(page, "fe-a").getByRole("button")).toHaveText("Drain");
+  await go(page, "Network");
+  await page.getByRole("textbox").press("Control+a");
+  await page.keyboard.insertText(NETWORK.replace("::53", "::57"));
+  await page.getByRole("button", { name: "Review" }).click();
+  await expect(page.getByRole("region", { name: "What it would do" })).toContainText(/::57.*Only an admin/);
+  await expect(page.getByRole("button", { name: /^Apply/ })).toBeHidden();
+  await site.kill("operator");
+});
+
+test("the browser gets the link by a private file, and the key ends with the command", async ({ page, site }) => {
+  const told = join(site.folder, "told");
+  const link = await site.console("opening", ["-c", "admin.toml"], { BROWSER: `sh -c 'printf %s "$0" >${told}'` });
+  await expect.poll(() => existsSync(told) && readFileSync(told, "utf8")).toMatch(/\.html$/);
+  const file = readFileSync(told, "utf8");
+  expect(statSync(file).mode & 0o777).toBe(0o600);
+  await page.goto(`file://${file}`);
+  await expect(box(page, "fe-a")).toContainText("live");
+  expect(await site.kill("opening", "SIGINT")).toBe(0);
+  expect(existsSync(file)).toBe(false);
+  await expect(page.getByRole("alert")).toContainText("leasehold console does not answer");
+  await expect(box(page, "fe-a")).toContainText("not known");
+  const next = await site.console("opening", ["-c", "admin.toml", "--no-browser", "--port", new URL(link).port]);
+  await expect(page.getByRole("alert")).toContainText("Open the link");
+  await page.goto(next);
+  await expect(box(page, "fe-a")).toContainText("live");
+  await site.kill("opening");
+});
+
+test("the keyboard alone reaches pages, dialogs and the editor, and leaves them", async ({ page }) => {
+  const reach = async (role: "button" | "link" | "textbox", name: string) => {
+    const target = page.getByRole(role, { name, exact: true });
+    await expect(async () => {
+      await page.keyboard.press("Tab");
+      await expect(target).toBeFocused({ timeout: 1 });
+    }).toPass({ timeout: 30_000, intervals: [0] });
+    return target;
+  };
+  const drain = await reach("button", "Drain: fe-a");
+  await page.keyboard.press("Enter");
+  await expect(page.getByRole("button", { name: "Cancel" })).toBeFocused();
+  await page.keyboard.press("Escape");
+  await expect(drain).toBeFocused();
+  await page.keyboard.press("/");
+  await expect(page.getByRole("searchbox")).toBeFocused();
+  await page.keyboard.press("Shift+Tab");
+  await page.keyboard.press("Enter");
+  await expect(page.getByRole("main")).toBeFocused();
+  await reach("textbox", "Network file");
+  await reach("button", "Review");
+});
+
+test("the theme follows the system until one is chosen", async ({ page }) => {
+  const [light, dark] = ["rgb(244, 246, 249)", "rgb(16, 20, 26)"];
+  await expect(page.locator("body")).toHaveCSS("background-color", light);
+  await page.emulateMedia({ colorScheme: "dark" });
+  await expect(page.locator("body")).toHaveCSS("background-color", dark);
+  await page.getByLabel("Theme").selectOption("Light");
+  await page.reload();
+  await expect(page.locator("body")).toHaveCSS("background-color", light);
+});

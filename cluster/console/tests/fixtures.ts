@@ -1,0 +1,77 @@
+import { join } from "node:path";
+import { test as base, expect, type Page } from "@playwright/test";
+import axe from "axe-core";
+import { Site } from "./site";
+
+export const test = base.extend<object, { site: Site; link: string }>({
+  site: [
+    // biome-ignore lint/correctness/noEmptyPattern: Playwright reads from the pattern what a fixture needs
+    async ({}, use) => {
+      const site = new Site();
+      try {
+        await site.begin();
+        const renewing = ["--clients", "300", "--ia", "both", "--renew-interval", "3s", "--rate", "100/s"];
+        site.start("load", [...site.load("2001:db8:1::1"), ...renewing, "--seed", "1", "--duration", "30m"]);
+        await use(site);
+      } finally {
+        await site.end();
+      }
+    },
+    { scope: "worker", timeout: 150_000 },
+  ],
+  link: [
+    ({ site }, use) => site.console("console", ["-c", "admin.toml", "--no-browser"]).then(use),
+    { scope: "worker" },
+  ],
+  // Every test begins at the admin's overview, and fails if the page throws or breaks its own policy.
+  page: async ({ page, link }, use) => {
+    const faults: string[] = [];
+    page.on("pageerror", (error) => faults.push(error.message));
+    page.on("console", (message) => /Content Security|Trusted/.test(message.text()) && faults.push(message.text()));
+    await page.goto(link);
+    await expect(page.getByRole("heading", { name: "Overview" })).toBeVisible();
+    await use(page);
+    expect(faults).toEqual([]);
+  },
+});
+
+export const go = (page: Page, name: string) => page.getByRole("link", { name, exact: true }).click();
+
+/** A store node, frontend or relationship of the picture. */
+export const box = (page: Page, name: string) =>
+  page.getByRole("listitem").filter({ has: page.getByRole("heading", { name, exact: true }) });
+
+export async function search(page: Page, text: string) {
+  await page.getByRole("searchbox", { name: "Find a client" }).fill(text);
+  await page.keyboard.press("Enter");
+  await expect(page.getByText(`found for ${text}.`)).toBeVisible();
+}
+
+/** Presses a button that asks, and agrees. */
+export async function act(page: Page, verb: string, subject: string) {
+  await page.getByRole("button", { name: `${verb}: ${subject}` }).click();
+  await page.getByRole("dialog").getByRole("button", { name: verb }).click();
+  await expect(page.getByText(`${verb}: ${subject}. Done.`)).toBeVisible();
+  await page.getByRole("button", { name: "Dismiss" }).click();
+}
+
+/** Holds what the page shows now against WCAG's rules in both themes, and against a phone's width. */
+export async function expectUsable(page: Page) {
+  await page.evaluate(`void (window.axe || (() => { ${axe.source} })())`);
+  for (const [colorScheme, width] of [
+    ["dark", 320],
+    ["light", 1280],
+  ] as const) {
+    await page.emulateMedia({ colorScheme });
+    await page.setViewportSize({ width, height: 900 });
+    await expect.poll(() => page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(width);
+    const { violations } = await page.evaluate<axe.AxeResults>(`axe.run({ resultTypes: ["violations"] })`);
+    expect(violations.map(({ id, nodes }) => `${colorScheme} ${id}: ${nodes.map(({ html }) => html)}`)).toEqual([]);
+  }
+}
+
+/** Saves a picture for the docs, if PICTURES names a folder. */
+export async function picture(page: Page, name: string) {
+  if (process.env.PICTURES)
+    await page.screenshot({ path: join(process.env.PICTURES, `console-${name}.png`), fullPage: true });
+}

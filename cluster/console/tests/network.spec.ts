@@ -1,0 +1,90 @@
+import { readFileSync } from "node:fs";
+import { expect, type Page } from "@playwright/test";
+import { expectUsable, go, picture, test } from "./fixtures";
+import { NETWORK } from "./site";
+
+const editor = (page: Page) => page.getByRole("textbox", { name: "Network file" });
+const press = (page: Page, name: string) => page.getByRole("button", { name, exact: true }).click();
+
+async function open(page: Page, buffer: Buffer) {
+  const [chooser] = await Promise.all([page.waitForEvent("filechooser"), press(page, "Open a file")]);
+  await chooser.setFiles({ name: "site.toml", mimeType: "text/plain", buffer });
+}
+
+async function type(page: Page, text: string) {
+  await editor(page).press("Control+a");
+  await page.keyboard.insertText(text);
+}
+
+test.beforeEach(async ({ page }) => {
+  await go(page, "Network");
+  await expect(editor(page)).toContainText("2001:db8::53");
+});
+
+test.afterEach(({ site }) => site.mend());
+
+test("an error stands at its line, and what is mended can be reviewed and applied", async ({ page, site }) => {
+  await type(page, NETWORK.replace("::53", "::54").replace("rapid_commit", "rapid_comit"));
+  await expect(page.locator(".cm-line:has-text('rapid_comit') + .in-place")).toContainText("`rapid_commit`");
+  await expectUsable(page);
+  await press(page, "Error in line 7");
+  await picture(page, "network");
+  await page.keyboard.press("Shift+End");
+  await page.keyboard.type("rapid_commit = true");
+  await expect(page.getByText("0 errors")).toBeVisible();
+  await go(page, "Pools");
+  await go(page, "Network");
+  const before = (await site.admin("status")).network_version;
+  await press(page, "Review");
+  await expect(page.getByRole("region", { name: "What it would do" })).toContainText(/::54 added.*No client loses/);
+  expect((await site.admin("status")).network_version).toBe(before);
+  await page.getByLabel("Why").fill("a new resolver");
+  await press(page, "Apply to site-a");
+  await expect(page.getByText(`Network version ${before + 1} is in force`)).toBeVisible();
+  expect(JSON.stringify(await site.admin("network", "show"))).toContain("2001:db8::54");
+  await expect(page.getByRole("row").nth(1)).toContainText("admina new resolver");
+
+  await press(page, `Load ${before}`);
+  await expect(editor(page)).toContainText("2001:db8::53");
+  await press(page, "Review");
+  await press(page, "Apply to site-a");
+  await expect(page.getByText(`Network version ${before + 2} is in force`)).toBeVisible();
+  expect(JSON.stringify(await site.admin("network", "show"))).toContain("2001:db8::53");
+});
+
+test("an edit that clients would notice says so, and needs a tick", async ({ page, site }) => {
+  await expect.poll(async () => (await site.admin("status")).leases.ACTIVE).toBeGreaterThan(0);
+  const before = (await site.admin("status")).network_version;
+  await type(page, NETWORK.replace("1::1:0/112", "1::2:0/112"));
+  await press(page, "Review");
+  await expect(page.getByRole("list", { name: "What clients will notice" })).toContainText(/access-addresses.*run out/);
+  await expectUsable(page);
+  await press(page, "Apply to site-a");
+  await expect(page.getByLabel("I know that clients will notice")).toBeFocused();
+  await type(page, NETWORK);
+  await expect(page.getByRole("button", { name: "Apply to site-a" })).toBeHidden();
+  expect((await site.admin("status")).network_version).toBe(before);
+});
+
+test("an edit does not undo what somebody else has applied meanwhile", async ({ page, site }) => {
+  await type(page, NETWORK.replace("::53", "::55"));
+  await press(page, "Review");
+  await expect(page.getByLabel("Why")).toBeVisible();
+  const { version } = await site.admin("network", "apply", site.write("other.toml", NETWORK.replace("::53", "::56")));
+  await press(page, "Apply to site-a");
+  await expect(page.getByRole("region", { name: "What it would do" }).getByRole("alert")).toContainText("Refused");
+  await expect(page.getByText(`admin has applied version ${version} since you began`)).toBeVisible();
+  await press(page, "Keep my text");
+  await press(page, "Review");
+  await expect(page.getByRole("region", { name: "What it would do" })).toContainText(/::55 added.*::56 taken out/);
+});
+
+test("a file opens as Windows saves it, and is saved with its comments", async ({ page }) => {
+  const text = `# Büro\n${NETWORK}`;
+  await open(page, Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le"));
+  await expect(editor(page)).toContainText("# Büro");
+  const [download] = await Promise.all([page.waitForEvent("download"), press(page, "Save as a file")]);
+  expect(readFileSync(await download.path(), "utf8")).toBe(text);
+  await open(page, Buffer.from(NETWORK.replace("guests", "gäste"), "latin1"));
+  await expect(page.getByRole("alert")).toContainText("site.toml: line 11 is not UTF-8");
+});

@@ -1,0 +1,167 @@
+// Three store nodes, two frontends and consoles: real processes on loopback, with certificates.
+import { type ChildProcess, execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { promisify } from "node:util";
+import { expect } from "@playwright/test";
+
+export const PROGRAM = process.env.LEASEHOLD ?? "leasehold";
+export const STORES = ["store-1", "store-2", "store-3"];
+export const FRONTENDS = ["fe-a", "fe-b"];
+
+/** Below the ports that the kernel hands out, so that none is taken while its node is down. */
+const DNS_PORT = 10_000 + (process.pid % 1500) * 6;
+
+export const NETWORK = `[options]
+dns_servers = ["2001:db8::53"]
+
+[[link]]
+name = "access"
+prefixes = ["2001:db8:1::/64"]
+rapid_commit = true
+reconfigure = true
+
+[[link]]
+name = "guests"
+prefixes = ["2001:db8:2::/64"]
+
+[[pool]]
+name = "access-addresses"
+link = "access"
+addresses = "2001:db8:1::1:0/112"
+
+[[pool]]
+name = "access-prefixes"
+link = "access"
+prefixes = "2001:db8:f000::/44"
+delegated_length = 56
+
+[[pool]]
+name = "guest-addresses"
+link = "guests"
+addresses = "2001:db8:2::100/120"
+range_size = 32
+
+[[relationship]]
+name = "homes"
+primary = "fe-a"
+secondary = "fe-b"
+pools = ["access-addresses", "access-prefixes"]
+buckets = "hot-standby"
+
+[[relationship]]
+name = "visitors"
+primary = "fe-b"
+secondary = "fe-a"
+pools = ["guest-addresses"]
+buckets = "load-balancing"
+
+[names]
+domain = "example.org"
+update = "both"
+
+[[zone]]
+name = "example.org"
+servers = ["[::1]:${DNS_PORT}"]
+`;
+
+export class Site {
+  readonly folder = mkdtempSync(join(tmpdir(), "leasehold-console-"));
+  private readonly running = new Map<string, ChildProcess>();
+  /** Takes every update. The store keeps the names of clients only where it sends updates. */
+  private readonly dns = createServer((socket) => {
+    socket
+      .on("error", () => {})
+      .on("data", (update) => socket.write(Buffer.from([0, 12, ...update.subarray(2, 4), 0xa8, ...Array(9).fill(0)])));
+  }).listen(DNS_PORT, "::1");
+
+  port = (node: string) => DNS_PORT + 1 + [...STORES, ...FRONTENDS].indexOf(node);
+
+  async run(...line: string[]): Promise<string> {
+    return (await promisify(execFile)(PROGRAM, line, { cwd: this.folder })).stdout;
+  }
+
+  async admin(...line: string[]) {
+    return JSON.parse(await this.run("admin", "-c", "admin.toml", "--output", "json", ...line));
+  }
+
+  write(name: string, content: string | Buffer): string {
+    writeFileSync(join(this.folder, name), content);
+    return join(this.folder, name);
+  }
+
+  async begin() {
+    await this.run("certs", "init", "--dir", "certs", "--cluster", "site-a");
+    const address = (node: string) => `"[::1]:${this.port(node)}"`;
+    const store = `store = [${STORES.map(address)}]`;
+    const write = async (file: string, role: string, name: string, text: string) => {
+      await this.run("certs", "issue", "--dir", "certs", "--role", role, "--name", name);
+      const own = `cert = "certs/${role}-${name}.pem"\nkey = "certs/${role}-${name}.key"`;
+      this.write(`${file}.toml`, `${text}\n[tls]\nca = "certs/ca.pem"\ncrl = "certs/crl.pem"\n${own}\n`);
+    };
+    const members = STORES.map((node) => `[[store.node]]\nname = "${node}"\naddress = ${address(node)}\n`).join("");
+    for (const name of STORES) {
+      const own = `name = "${name}"\ncluster = "site-a"\ndata = "${name}.data"\nlisten = ${address(name)}`;
+      await write(name, "store", name, `[store]\n${own}\n${members}[history]\nkeep = "1d"`);
+    }
+    for (const name of FRONTENDS) {
+      const listen = `listen_address = "::1"\nlisten_port = ${this.port(name)}\nlock_file = "${name}.lock"`;
+      await write(name, "frontend", name, `[frontend]\nname = "${name}"\ncluster = "site-a"\n${listen}\n${store}`);
+    }
+    for (const role of ["admin", "operator", "viewer"]) await write(role, role, role, `[admin]\n${store}`);
+    await this.mend();
+  }
+
+  /** Starts the nodes that do not run, puts NETWORK in force, and waits until all serve. */
+  async mend() {
+    for (const name of [...STORES, ...FRONTENDS].filter((name) => !this.running.has(name))) {
+      this.start(name, [STORES.includes(name) ? "store" : "frontend", "-c", `${name}.toml`]);
+    }
+    const file = this.write("network.toml", NETWORK);
+    await expect(() => this.admin("network", "apply", file)).toPass({ timeout: 60_000 });
+    await expect(async () => {
+      const { relationships } = await this.admin("status");
+      expect(relationships).toMatchObject([{ state: "NORMAL" }, { state: "NORMAL" }]);
+      expect(await this.admin("nodes")).toMatchObject(STORES.map(() => ({ reachable: true })));
+    }).toPass({ timeout: 60_000, intervals: [200] });
+  }
+
+  start(name: string, line: string[], env = {}): ChildProcess {
+    const log = openSync(join(this.folder, `${name}.log`), "a");
+    const stdout = line[0] === "console" ? "pipe" : log;
+    const options = { cwd: this.folder, env: { ...process.env, ...env } };
+    const child = spawn(PROGRAM, line, { ...options, stdio: ["ignore", stdout, log] });
+    this.running.set(name, child);
+    child.on("exit", () => this.running.delete(name));
+    return child;
+  }
+
+  /** Starts a console, and returns its link. */
+  async console(name: string, line: string[], env = {}): Promise<string> {
+    const { stdout } = this.start(name, ["console", ...line], env);
+    for await (const link of createInterface(stdout as NodeJS.ReadableStream)) return link;
+    throw new Error(`the console ${name} printed no link`);
+  }
+
+  /** The beginning of a command line for generated clients on a link. */
+  load(linkAddress: string): string[] {
+    const servers = FRONTENDS.flatMap((name) => ["--server", `[::1]:${this.port(name)}`]);
+    return ["load", "--relay", "--link-address", linkAddress, ...servers];
+  }
+
+  /** Returns the exit code. */
+  async kill(name: string, signal: NodeJS.Signals = "SIGKILL") {
+    const child = this.running.get(name);
+    return child?.kill(signal) && (await once(child, "exit"))[0];
+  }
+
+  async end() {
+    await Promise.all([...this.running.keys()].map((name) => this.kill(name)));
+    this.dns.close();
+    rmSync(this.folder, { recursive: true });
+  }
+}
