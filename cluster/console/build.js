@@ -9,7 +9,7 @@ const { outputFiles, metafile } = await build({
   bundle: true,
   minify: true,
   lineLimit: 500,
-  target: ["chrome123", "firefox120", "safari17.5"],
+  target: ["chrome123", "firefox128", "safari17.5"],
   legalComments: "none",
   banner: { js: "/* The licenses of the packages in this file are in licenses.txt. */" },
   metafile: true,

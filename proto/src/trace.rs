@@ -21,8 +21,8 @@ pub const LINK_LAYER_LEN_MAX: usize = 32;
 pub enum TracedClient {
     /// By its DUID.
     Duid(Duid),
-    /// By its link-layer address, as given by the relay next to it (RFC 6939), without the hardware type. For a client
-    /// without a relay this address is not known, because a DUID is opaque.
+    /// By its link-layer address, as given by the relay next to it (RFC 6939), without the hardware type, or as its
+    /// DUID holds it.
     LinkLayer(Vec<u8>),
     /// By its own address: the source address of a message that it sent directly, or the innermost peer-address.
     Peer(u128),

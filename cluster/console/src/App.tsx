@@ -1,4 +1,5 @@
 import { useEffect, useRef } from "react";
+import { tryAgain } from "./api";
 import { Client } from "./clients/Client";
 import { Search, SearchBox } from "./clients/Search";
 import { type Cluster, ClusterContext, usePolledCluster } from "./cluster";
@@ -60,7 +61,14 @@ export function App() {
         <Theme />
       </header>
       <main ref={main} tabIndex={-1}>
-        {error ? <Problem>{error}</Problem> : cluster?.problem && <StoreProblem cluster={cluster} />}
+        <Problem>{error}</Problem>
+        {error ? (
+          <button type="button" onClick={tryAgain}>
+            Try again
+          </button>
+        ) : (
+          cluster?.problem && <StoreProblem cluster={cluster} />
+        )}
         {cluster ? (
           <ClusterContext value={cluster}>
             <Acts>

@@ -10,14 +10,27 @@ export function takeKey(): boolean {
   return true;
 }
 
+/** Read once: a later console on this port may be of another cluster, and this tab must not go on there. */
+let key: string | null | undefined;
+/** After a failed connection somebody else may have the port, and must not be sent the key. */
+let isLost = false;
+
+export function tryAgain() {
+  isLost = false;
+}
+
 export async function post(name: string, request: object, signal?: AbortSignal): Promise<Response> {
+  const lost = new Error("`leasehold console` does not answer. If it has ended, start it again, and open its new link");
+  if (isLost) throw lost;
+  key ??= localStorage.getItem("key");
   const response = await fetch(`api/${name}`, {
     method: "POST",
-    headers: { Authorization: `Bearer ${localStorage.getItem("key")}` },
+    headers: { Authorization: `Bearer ${key}` },
     body: request instanceof Blob ? request : JSON.stringify(request),
     signal,
   }).catch(() => {
-    throw new Error("`leasehold console` does not answer: start it again, and open its new link");
+    isLost ||= !signal?.aborted;
+    throw lost;
   });
   if (!response.ok) throw new Error((await response.json()).error);
   return response;

@@ -42,6 +42,7 @@ export interface Pool {
   free: string;
   closed_for_ms: [number | null, number | null] | null;
   leases: Record<string, number>;
+  set_aside: number;
   shares: { frontend: string; granted: number; free: number }[];
 }
 

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { createServer, type OutgoingHttpHeaders, request } from "node:http";
-import type { AddressInfo } from "node:net";
+import { type AddressInfo, connect } from "node:net";
 import { join } from "node:path";
 import { expect } from "@playwright/test";
 import { box, go, test } from "./fixtures";
@@ -36,7 +36,11 @@ test("it listens on loopback only, and answers only its own page with the key", 
   ] as const) {
     expect(await status(link, "overview", headers, `{"point":0}`), JSON.stringify(headers)).toBe(expected);
   }
+  const idle = Array.from({ length: 300 }, () => connect(Number(port), "127.0.0.1").on("error", () => {}));
+  await Promise.all(idle.map((socket) => once(socket, "connect")));
+  await Promise.race(idle.map((socket) => once(socket.resume(), "close")));
   expect(await status(link, "act", key, "{")).toBe(400);
+  for (const socket of idle) socket.destroy();
 });
 
 test("another page in the same browser can neither act, nor read, nor frame it", async ({ page, link, site }) => {
@@ -96,6 +100,8 @@ test("the browser gets the link by a private file, and the key ends with the com
   await expect(page.getByRole("alert")).toContainText("leasehold console does not answer");
   await expect(box(page, "fe-a")).toContainText("not known");
   const next = await site.console("opening", ["-c", "admin.toml", "--no-browser", "--port", new URL(link).port]);
+  await (await page.context().newPage()).goto(next);
+  await page.getByRole("button", { name: "Try again" }).click();
   await expect(page.getByRole("alert")).toContainText("Open the link");
   await page.goto(next);
   await expect(box(page, "fe-a")).toContainText("live");

@@ -3,7 +3,9 @@ import { act, box, expectUsable, go, picture, test } from "./fixtures";
 import { STORES } from "./site";
 
 test("a pool that is nearly full says so, and opens down to its ranges", async ({ page, site }) => {
-  await site.run(...site.load("2001:db8:2::1"), "--clients", "246", "--rate", "200/s", "--seed", "2");
+  const reserved = ["f0", "f1", "f2", "f3", "f4", "f5"].flatMap((end) => ["--address", `2001:db8:2::1${end}`]);
+  await site.admin("hosts", "add", "lobby", "--duid", "00030001020000000005", ...reserved);
+  await site.run(...site.load("2001:db8:2::1"), "--clients", "240", "--rate", "200/s", "--seed", "2");
   const bar = page.getByRole("link", { name: /^guest-addresses/ });
   await expect(bar).toContainText("nearly full96 %, 246 of 256");
   await bar.click();
@@ -15,7 +17,7 @@ test("a pool that is nearly full says so, and opens down to its ranges", async (
   const share = await page
     .locator("summary .bar")
     .evaluate((bar) => Number(bar.children[0]?.clientWidth) / bar.clientWidth);
-  expect(share).toBeCloseTo(246 / 256);
+  expect(share).toBeCloseTo(240 / 256);
   await page.getByLabel("Pool or link").fill("");
   await expect(page.locator("summary")).toHaveCount(3);
   await expectUsable(page);

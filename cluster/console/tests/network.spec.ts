@@ -25,7 +25,7 @@ test.afterEach(({ site }) => site.mend());
 
 test("an error stands at its line, and what is mended can be reviewed and applied", async ({ page, site }) => {
   await type(page, NETWORK.replace("::53", "::54").replace("rapid_commit", "rapid_comit"));
-  await expect(page.locator(".cm-line:has-text('rapid_comit') + .in-place")).toContainText("`rapid_commit`");
+  await expect(page.locator(".cm-line", { hasText: "rapid_comit" })).toHaveAttribute("data-message", /`rapid_commit`/);
   await expectUsable(page);
   await press(page, "Error in line 7");
   await picture(page, "network");
@@ -64,6 +64,24 @@ test("an edit that clients would notice says so, and needs a tick", async ({ pag
   await type(page, NETWORK);
   await expect(page.getByRole("button", { name: "Apply to site-a" })).toBeHidden();
   expect((await site.admin("status")).network_version).toBe(before);
+});
+
+test("what has become harmful since its review is not applied until the operator agrees", async ({ page, site }) => {
+  const lab = `[[link]]\nname = "lab"\nprefixes = ["2001:db8:3::/64"]\n[[pool]]\nname = "lab"\nlink = "lab"\naddresses = "2001:db8:3::/64"`;
+  const withLab = `${NETWORK.replace(`["guest-addresses"`, `["lab", "guest-addresses"`)}${lab}`;
+  const { version } = await site.admin("network", "apply", site.write("lab.toml", withLab));
+  await expect(page.getByText(`Version ${version}.`)).toBeVisible();
+  await type(page, NETWORK);
+  await press(page, "Review");
+  await expect(page.getByText("No client loses")).toBeVisible();
+  await site.run(...site.load("2001:db8:3::1"), "--clients", "3");
+  await expect.poll(() => site.admin("leases", "--pool", "lab")).toHaveLength(3);
+  await press(page, "Apply to site-a");
+  await expect(page.getByRole("alert")).toContainText("Nothing was changed");
+  await press(page, "Review");
+  await page.getByLabel("I know that clients will notice").check();
+  await press(page, "Apply to site-a");
+  await expect(page.getByText(`Network version ${version + 1} is in force`)).toBeVisible();
 });
 
 test("an edit does not undo what somebody else has applied meanwhile", async ({ page, site }) => {

@@ -247,6 +247,8 @@ pub(super) struct PoolView {
     /// Time until the first and until the last closed range opens. `null` inside: only an operator can open it.
     pub(super) closed_for_ms: Option<(Option<i64>, Option<i64>)>,
     pub(super) leases: BTreeMap<String, u64>,
+    /// Reserved, registered or anycast, and without a lease.
+    pub(super) set_aside: u64,
     /// What each frontend could give by itself. Empty for pools of more than 65,536.
     pub(super) shares: Vec<PoolShareView>,
 }
@@ -285,6 +287,7 @@ pub(super) fn pools(answer: &v1::ListPoolsAnswer) -> Vec<PoolView> {
         closed_for_ms: (info.closed_first_ms > 0)
             .then(|| (until(info.closed_first_ms), until(info.closed_last_ms))),
         leases: info.leases.iter().map(|entry| (state_name(entry.state), entry.count)).collect(),
+        set_aside: info.set_aside,
         shares: info.shares.iter().map(share).collect(),
     };
     answer.pools.iter().map(view).collect()

@@ -1,7 +1,7 @@
 //! `leasehold import`: makes a network file of another server's configuration, and reports what became of each parameter.
 //! [`leases`] brings its leases into the store.
 
-mod dhcpd;
+pub(crate) mod dhcpd;
 mod draft;
 mod finish;
 pub(crate) mod kea;

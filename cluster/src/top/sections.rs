@@ -72,7 +72,8 @@ fn pools(pools: &[v1::PoolInfo]) -> Section {
     let row = |pool: &v1::PoolInfo| {
         let is_free = |state| matches!(state, v1::LeaseState::Free | v1::LeaseState::FreeBackup);
         let used: u128 =
-            pool.leases.iter().filter(|of| !is_free(of.state())).map(|of| u128::from(of.count)).sum();
+            pool.leases.iter().filter(|of| !is_free(of.state())).map(|of| u128::from(of.count)).sum::<u128>()
+                + u128::from(pool.set_aside);
         let size = number(&pool.slots);
         let percent = (used * 100).checked_div(size).unwrap_or(0).min(100);
         let bar: String =

@@ -44,10 +44,16 @@ impl FullPools {
         }
     }
 
+    /// How many slots of a pool were set aside at the last count.
+    #[must_use]
+    pub fn set_aside(&self, pool: PoolId) -> u128 {
+        self.set_aside.get(&pool).copied().unwrap_or(0)
+    }
+
     /// How full the pools are, with what is set aside.
     pub fn fills<'m>(&self, machine: &'m Machine) -> impl Iterator<Item = PoolFill<'m>> {
         machine.pool_fills().map(|pool| {
-            let used = pool.used + self.set_aside.get(&pool.id).copied().unwrap_or(0);
+            let used = pool.used + self.set_aside(pool.id);
             PoolFill { used: used.min(pool.slots), ..pool }
         })
     }

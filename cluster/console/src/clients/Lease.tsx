@@ -18,6 +18,7 @@ export interface Lease {
   path: Holder;
   record: {
     lease: string;
+    duid: string;
     state: string;
     link: string;
     pool: string;
@@ -45,7 +46,7 @@ export const portOf = (holder: Holder) => ({
 export function LeaseCard({ lease: { record, path }, onChange }: { lease: Lease; onChange: () => void }) {
   const { lease, state, valid_for_ms: left, in_quarantine, quarantine_for_ms: barred } = record;
   const [address] = lease.split("/");
-  const act = (act: string) => ({ subject: lease, request: { act, address }, onDone: onChange });
+  const act = (act: string) => ({ subject: lease, request: { act, address, duid: record.duid }, onDone: onChange });
   return (
     <section className="card" aria-label={`Lease ${lease}`}>
       <div className="row">

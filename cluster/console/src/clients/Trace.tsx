@@ -14,9 +14,9 @@ interface Block {
 }
 
 const BLOCKS_MAX = 200;
-/** A change is in the store by this time after its message. */
-const SETTLED_MS = 1000;
-const BY = { duid: "DUID", link_layer: "hardware address, where a relay tells it,", peer: "own address" };
+/** The page follows a message after this time, so that a client that talks much does not keep the store busy. */
+const SETTLED_MS = 4000;
+const BY = { duid: "DUID", link_layer: "hardware address (told by a relay, or held in the DUID)", peer: "own address" };
 
 async function* linesOf(response: Response) {
   const reader = (response.body as ReadableStream).pipeThrough(new TextDecoderStream()).getReader();
@@ -65,7 +65,7 @@ export function Trace({ whom: { by, value }, onMessage }: { whom: Whom; onMessag
           {isOn ? "Stop the trace" : "Start the trace"}
         </button>
       </div>
-      <p className="quiet">{`Each message with this ${BY[by]} and what a frontend decided. Newest first, times in UTC.`}</p>
+      <p className="quiet">{`Each message with this ${BY[by]}, and what a frontend decided. Newest first, times in UTC.`}</p>
       <Problem>{error}</Problem>
       <div role="log" aria-label="Messages" className="trace">
         {blocks.map(({ number, is_message, text }) => (

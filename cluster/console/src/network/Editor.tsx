@@ -5,7 +5,7 @@ import { toml } from "@codemirror/legacy-modes/mode/toml";
 import { type Diagnostic, lintGutter, lintKeymap, setDiagnostics } from "@codemirror/lint";
 import { searchKeymap } from "@codemirror/search";
 import { StateEffect, StateField, type Text } from "@codemirror/state";
-import { Decoration, EditorView, highlightSpecialChars, keymap, lineNumbers, WidgetType } from "@codemirror/view";
+import { Decoration, EditorView, highlightSpecialChars, keymap, lineNumbers } from "@codemirror/view";
 import { tags } from "@lezer/highlight";
 import { useEffect, useEffectEvent, useRef, useState } from "react";
 import { call, messageOf } from "../api";
@@ -26,19 +26,14 @@ const CHECK_AFTER_MS = 400;
 const wordsOf = ({ field, message }: Finding) => (field ? `${field}: ${message}` : message);
 const lineOf = (doc: Text, { line }: Finding) => doc.line(Math.min(Math.max(line, 1), doc.lines));
 
-class Message extends WidgetType {
-  constructor(readonly finding: Finding) {
-    super();
-  }
-
-  toDOM() {
-    const element = document.createElement("div");
-    element.className = `in-place ${this.finding.is_warning ? "warn" : "bad"}`;
-    element.textContent = wordsOf(this.finding);
-    // It is no part of the text. The list below the editor has the same words.
-    element.ariaHidden = "true";
-    return element;
-  }
+/** The styles show these words below their lines. An element there would make the browser join lines as people type. */
+function inPlace(doc: Text, findings: Finding[]) {
+  const lines = [...new Set(findings.map((finding) => lineOf(doc, finding).from))].map((from) => {
+    const here = findings.filter((finding) => lineOf(doc, finding).from === from);
+    const tone = here.every((finding) => finding.is_warning) ? "warn" : "bad";
+    return Decoration.line({ class: tone, attributes: { "data-message": here.map(wordsOf).join("\n") } }).range(from);
+  });
+  return Decoration.set(lines, true);
 }
 
 const found = StateEffect.define<Finding[]>();
@@ -46,9 +41,7 @@ const messages = StateField.define({
   create: () => Decoration.none,
   update(old, { effects, changes, newDoc }) {
     const findings = effects.find((effect) => effect.is(found))?.value as Finding[] | undefined;
-    const place = (finding: Finding) =>
-      Decoration.widget({ widget: new Message(finding), block: true, side: 1 }).range(lineOf(newDoc, finding).to);
-    return findings ? Decoration.set(findings.map(place), true) : old.map(changes);
+    return findings ? inPlace(newDoc, findings) : old.map(changes);
   },
   provide: (field) => EditorView.decorations.from(field),
 });

@@ -8,7 +8,7 @@ import { sentence } from "../words";
 import type { Draft } from "./draft";
 
 interface Plan {
-  /** Null if no network is in force. */
+  /** Null if no network is in force, or if a warning says that they cannot be told. */
   differences: string[] | null;
   /** Null for those who may not apply: the store does not try it for them. */
   effects: string[] | null;
@@ -31,6 +31,7 @@ export function Review({ draft: { text, base }, onApplied }: Props) {
   const run = async (work: () => Promise<Plan | undefined>) => {
     if (isBusy) return;
     setBusy(true);
+    setLast(undefined);
     try {
       setLast({ text, base, plan: await work() });
     } catch (failure) {
@@ -45,7 +46,12 @@ export function Review({ draft: { text, base }, onApplied }: Props) {
     // The form goes away, and the keyboard's place must not go with it.
     button.current?.focus();
     run(async () => {
-      const { version, said } = await call<{ version: number; said: string }>("apply", { text, base, note });
+      const { version, said } = await call<{ version: number; said: string }>("apply", {
+        text,
+        base,
+        note,
+        agreed: plan?.is_felt,
+      });
       onApplied(text, version, said);
       return undefined;
     });
@@ -61,7 +67,7 @@ export function Review({ draft: { text, base }, onApplied }: Props) {
       <Problem>{error}</Problem>
       <div aria-live="polite">
         {isBusy && <p className="quiet">Waiting for the store…</p>}
-        {plan ? <Outcome plan={plan} /> : <p className="quiet">A review changes nothing.</p>}
+        {plan ? <Outcome plan={plan} isFirst={base === 0} /> : <p className="quiet">A review changes nothing.</p>}
       </div>
       {plan && mayApply && plan.differences?.length !== 0 && (
         <form onSubmit={apply} className="apply">
@@ -80,7 +86,7 @@ export function Review({ draft: { text, base }, onApplied }: Props) {
   );
 }
 
-function Outcome({ plan: { differences, effects, warnings, is_felt } }: { plan: Plan }) {
+function Outcome({ plan: { differences, effects, warnings, is_felt }, isFirst }: { plan: Plan; isFirst: boolean }) {
   const list = (label: string, lines: string[], tone: string) =>
     lines.length > 0 && (
       <ul aria-label={label} className={`note ${tone}`}>
@@ -94,7 +100,7 @@ function Outcome({ plan: { differences, effects, warnings, is_felt } }: { plan: 
   const [shown, more] = useFirst(differences ?? [], "differences", 50);
   return (
     <>
-      {differences === null && <p>This will be the first network.</p>}
+      {isFirst && <p>This will be the first network.</p>}
       {differences?.length === 0 && <p>It is the same as what is in force.</p>}
       {shown.length > 0 && <pre className="differences">{shown.join("\n")}</pre>}
       {more}

@@ -7,9 +7,12 @@ import { Ranges } from "./Ranges";
 /** From this fill on the store calls a pool nearly full. */
 const NEARLY_FULL = 0.95;
 
-/** Ended leases count too, as long as nobody else may get their addresses. */
-function inUse({ leases }: Pool): number {
-  return Object.entries(leases).reduce((sum, [state, count]) => sum + (state.startsWith("FREE") ? 0 : count), 0);
+/** All that no new client can get. */
+function inUse({ leases, set_aside }: Pool): number {
+  return Object.entries(leases).reduce(
+    (sum, [state, count]) => sum + (state.startsWith("FREE") ? 0 : count),
+    set_aside,
+  );
 }
 
 const fill = (pool: Pool) => Math.min(1, inUse(pool) / Number(pool.slots) || 0);
@@ -40,6 +43,9 @@ export function Pools({ opened }: { opened: string }) {
           </li>
           <li>
             <i className="ended" /> ended, and not free yet
+          </li>
+          <li>
+            <i className="aside" /> reserved or registered
           </li>
         </ul>
       </div>
@@ -81,7 +87,8 @@ export function PoolRow({ pool }: { pool: Pool }) {
       </span>
       <span className={`bar ${isNearlyFull ? "full" : ""}`}>
         <i className="active" style={width(active)} />
-        <i className="ended" style={width(used - active)} />
+        <i className="ended" style={width(used - active - pool.set_aside)} />
+        <i className="aside" style={width(pool.set_aside)} />
       </span>
     </>
   );

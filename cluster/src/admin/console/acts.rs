@@ -6,9 +6,11 @@ use leasehold_proto::v1;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Console, unclear};
+use super::client::duid_of;
+use super::search::lease_at;
+use super::{Console, other, unclear};
 use crate::admin::quarantine::{QuarantineAction, parse_for};
-use crate::admin::{members, parse_duid};
+use crate::admin::{hex, members, parse_duid};
 use crate::exit::Failure;
 
 #[derive(Deserialize)]
@@ -23,11 +25,13 @@ pub(super) enum Act {
     },
     End {
         address: Ipv6Addr,
+        duid: String,
     },
     /// `span` as `--for` takes it; empty for the pool's own.
     Quarantine {
         address: Ipv6Addr,
         span: String,
+        duid: String,
     },
     Unquarantine {
         address: Ipv6Addr,
@@ -46,8 +50,12 @@ pub(super) async fn act(console: &Console, act: Act) -> Result<Value, Failure> {
             access.call(async |mut store| store.drain_frontend(request.clone()).await).await?.warnings
         }
         Act::Lead { node } => members::lead(access, &node).await?.warnings,
-        Act::End { address } => change(console, QuarantineAction::End { address }).await?,
-        Act::Quarantine { address, span } => {
+        Act::End { address, duid } => {
+            need_holder(console, address, &duid).await?;
+            change(console, QuarantineAction::End { address }).await?
+        }
+        Act::Quarantine { address, span, duid } => {
+            need_holder(console, address, &duid).await?;
             let for_ms = (!span.is_empty()).then(|| parse_for(&span)).transpose().map_err(unclear)?;
             change(console, QuarantineAction::Quarantine { address, for_ms }).await?
         }
@@ -64,6 +72,16 @@ pub(super) async fn act(console: &Console, act: Act) -> Result<Value, Failure> {
         }
     };
     Ok(json!({ "warnings": warnings }))
+}
+
+/// The page may be old, and the address another client's by now.
+async fn need_holder(console: &Console, address: Ipv6Addr, duid: &str) -> Result<(), Failure> {
+    match lease_at(console, &address.octets()).await? {
+        Some(info) if hex(duid_of(&info)) != duid => {
+            Err(other(format!("nothing was changed, since another client has {address} by now")))
+        }
+        _ => Ok(()),
+    }
 }
 
 async fn change(console: &Console, action: QuarantineAction) -> Result<Vec<String>, Failure> {

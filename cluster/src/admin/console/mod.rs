@@ -84,6 +84,7 @@ async fn serve(command: &ConsoleCommand, console: Rc<Console>) -> Result<(), Fai
     let port = listener.local_addr().map_err(no_port)?.port();
     let catch = |kind| signal(kind).map_err(|error| other(format!("cannot wait for signals: {error}")));
     let (mut terminate, mut interrupt) = (catch(SignalKind::terminate())?, catch(SignalKind::interrupt())?);
+    let mut hangup = catch(SignalKind::hangup())?;
 
     let link = format!("http://127.0.0.1:{port}/#key={}", console.guard.key());
     output::print(&link)?;
@@ -95,6 +96,7 @@ async fn serve(command: &ConsoleCommand, console: Rc<Console>) -> Result<(), Fai
     tokio::select! {
         never = server::serve(listener, &console) => match never {},
         never = overview::keep_looking(&console.overview, &looking) => match never {},
+        _ = hangup.recv() => Ok(()),
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),
     }

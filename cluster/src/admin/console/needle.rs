@@ -6,8 +6,8 @@ use leasehold_proto::v1;
 use leasehold_proto::words::hex_octets;
 
 use super::client::{duid_of, path_of};
-use crate::admin::arguments::parse_lease;
 use crate::admin::parse_duid;
+use crate::import::dhcpd::syntax::quoted_octets;
 
 /// Fewer octets or characters fit only a whole identifier: they would be part of too many.
 const PART_LEN_MIN: usize = 3;
@@ -33,12 +33,12 @@ pub(super) struct Fit {
 impl Needle {
     pub(super) fn new(text: &str) -> Self {
         let text = text.trim();
-        // As other programs write addresses: `[fe80::1%eth0]:546`.
-        let bare = text.strip_prefix('[').unwrap_or(text).split(['%', ']']).next().unwrap_or_default();
+        // As other programs write addresses: `[fe80::1%eth0]:546`, `fe80::1/64`.
+        let bare = text.strip_prefix('[').unwrap_or(text).split(['%', ']', '/']).next().unwrap_or_default();
         Self {
             text: text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase().into_bytes(),
-            octets: hex_octets(text).or_else(|| Some(parse_duid(text).ok()?.as_bytes().to_vec())),
-            address: parse_lease(bare).ok(),
+            octets: octets(text),
+            address: bare.parse().ok(),
         }
     }
 
@@ -113,6 +113,16 @@ impl Needle {
     }
 }
 
+/// Also in the forms in which Kea, dhcpcd and dhclient write a DUID.
+fn octets(text: &str) -> Option<Vec<u8>> {
+    let text = text.trim_end_matches(';');
+    let text = ["DUID ", "default-duid "].iter().find_map(|word| text.strip_prefix(word)).unwrap_or(text);
+    if text.starts_with(['"', '\\']) {
+        return quoted_octets(&if text.starts_with('"') { text.to_owned() } else { format!("\"{text}\"") });
+    }
+    hex_octets(text).or_else(|| Some(parse_duid(text).ok()?.as_bytes().to_vec()))
+}
+
 fn fits(value: &[u8], wanted: &[u8]) -> Option<bool> {
     if value == wanted {
         return (!value.is_empty()).then_some(true);
@@ -160,6 +170,15 @@ mod tests {
         for text in ["", ".", "pr", "9:0x00ff", "02:00:5e:10:00:ac"] {
             assert_eq!(fit(text), None, "{text}");
         }
-        assert_eq!(Needle::new("[fe80::1%eth0]:546").address, "fe80::1".parse().ok());
+    }
+
+    #[test]
+    fn addresses_and_duids_are_read_as_clients_print_them() {
+        for text in ["[fe80::1%eth0]:546", "fe80::1/64"] {
+            assert_eq!(Needle::new(text).address, "fe80::1".parse().ok(), "{text}");
+        }
+        for text in [r#"default-duid "\000\003\"Z";"#, r#"\000\003\"Z"#, "0:3:22:5a;", "DUID 00:03:22:5a"] {
+            assert_eq!(Needle::new(text).octets, Some(vec![0, 3, 0x22, 0x5a]), "{text}");
+        }
     }
 }

@@ -5,6 +5,7 @@ use leasehold_proto::network::Network;
 use leasehold_proto::v1;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tokio::sync::Semaphore;
 
 use super::{Console, other, unclear};
 use crate::admin::connect::AdminError;
@@ -33,6 +34,9 @@ pub(super) struct Edit {
     /// The version that the operator has seen; 0 if there was none.
     base: u64,
     note: String,
+    /// The operator has been told that clients will notice it.
+    #[serde(default)]
+    agreed: bool,
 }
 
 pub(super) async fn show(console: &Console, asked: &Version) -> Result<Value, Failure> {
@@ -54,7 +58,18 @@ pub(super) fn decode(octets: &[u8]) -> Result<Value, Failure> {
     Ok(json!({ "text": editable_text(octets).map_err(unclear)? }))
 }
 
-pub(super) fn check(asked: &Text) -> Value {
+/// A large file takes seconds, so another thread reads it, one file at a time.
+pub(super) async fn check(asked: Text) -> Result<Value, Failure> {
+    static TURN: Semaphore = Semaphore::const_new(1);
+    let turn = TURN.acquire().await.map_err(other)?;
+    let checking = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        problems(&asked)
+    });
+    checking.await.map_err(other)
+}
+
+fn problems(asked: &Text) -> Value {
     let mut problems =
         NetworkConfig::check_text("", &asked.text).map_or_else(|errors| errors.0, |file| file.warnings);
     problems.sort_by_key(|problem| problem.is_warning);
@@ -105,6 +120,10 @@ pub(super) async fn review(console: &Console, edit: Edit) -> Result<Value, Failu
 }
 
 pub(super) async fn apply(console: &Console, edit: Edit) -> Result<Value, Failure> {
-    let applied = plan(console, edit).await?.carry_out(&console.access, None).await?;
+    let (agreed, plan) = (edit.agreed, plan(console, edit).await?);
+    if plan.is_felt && !agreed {
+        return Err(other("nothing was changed, since by now clients would notice it: review it again"));
+    }
+    let applied = plan.carry_out(&console.access, None).await?;
     Ok(json!({ "version": applied.version, "said": view::applied(&applied) }))
 }

@@ -92,13 +92,22 @@ impl Best<Found> {
         self.add(whole(by), || found);
     }
 
-    fn add_holdings(&mut self, by: &'static str, answer: Result<v1::FindHoldingsAnswer, AdminError>) {
-        // A node need not keep a history.
-        for holding in answer.into_iter().flat_map(|answer| answer.holdings).rev() {
+    fn add_holdings(
+        &mut self,
+        by: &'static str,
+        answer: Result<v1::FindHoldingsAnswer, AdminError>,
+    ) -> Result<(), AdminError> {
+        let holdings = match answer {
+            // A node need not keep a history.
+            Err(error) if error.to_string().contains("keeps no history") => return Ok(()),
+            answer => answer?.holdings,
+        };
+        for holding in holdings.into_iter().rev() {
             let holder = holding.holder.unwrap_or_default();
             let ShownHolder { lease, link, .. } = ShownHolder::from(&holder);
             self.add_other(by, &holder.duid, lease, &holding.end, link);
         }
+        Ok(())
     }
 }
 
@@ -118,7 +127,7 @@ pub(super) async fn search(console: &Console, asked: &Asked) -> Result<Value, Fa
     if let Some(duid) = &duid {
         by_duid(console, duid, &mut clients).await?;
     }
-    if clients.whole.is_empty() {
+    if !clients.whole.iter().any(|found| ["address", "DUID"].contains(&found.by)) {
         read_through(console, &needle, &mut clients).await?;
     }
     let mut hosts = by_host(console, &needle, &mut clients).await?;
@@ -139,7 +148,7 @@ pub(super) async fn search(console: &Console, asked: &Asked) -> Result<Value, Fa
     Ok(json!({ "clients": clients, "hosts": hosts, "more": more, "trace": trace }))
 }
 
-async fn lease_at(console: &Console, address: &[u8]) -> Result<Option<v1::LeaseInfo>, AdminError> {
+pub(super) async fn lease_at(console: &Console, address: &[u8]) -> Result<Option<v1::LeaseInfo>, AdminError> {
     let request = v1::FindLeaseRequest { stale: console.stale(), address: address.to_vec() };
     match console.access.call(async |mut store| store.find_lease(request.clone()).await).await {
         Err(AdminError::NotFound { .. }) => Ok(None),
@@ -161,7 +170,8 @@ async fn by_address(console: &Console, address: Ipv6Addr, clients: &mut Best<Fou
     {
         clients.add_other("address", &found.duid, address.to_string(), "registered", link_name);
     }
-    clients.add_holdings("earlier address", holdings(console, Of::Address(address.octets().to_vec())).await);
+    clients
+        .add_holdings("earlier address", holdings(console, Of::Address(address.octets().to_vec())).await)?;
     Ok(())
 }
 
@@ -172,7 +182,7 @@ async fn by_duid(console: &Console, duid: &Duid, clients: &mut Best<Found>) -> R
         // The store also lists the DUIDs that end with a hardware address.
         clients.add_lease(whole(if duid_of(&info) == duid { "DUID" } else { "hardware address" }), &info);
     }
-    clients.add_holdings("DUID", holdings(console, Of::Duid(duid.to_vec())).await);
+    clients.add_holdings("DUID", holdings(console, Of::Duid(duid.to_vec())).await)?;
     Ok(())
 }
 

@@ -1,5 +1,6 @@
 //! Serves the page's files, and its calls: each is a POST to `/api/NAME`, and is answered with JSON.
 
+use std::cell::Cell;
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
-use tokio::task::JoinSet;
+use tokio::task::JoinHandle;
 
 use super::{Console, acts, client, guard, network, overview, search, trace, unclear};
 use crate::config::OCTETS_MAX;
@@ -40,18 +41,23 @@ const FILES: [(&str, &str, &[u8]); 4] = [
 pub(super) type Body = UnsyncBoxBody<Bytes, Infallible>;
 
 pub(super) async fn serve(listener: TcpListener, console: &Rc<Console>) -> Infallible {
-    let mut connections = JoinSet::new();
+    // Oldest first, each with whether it has shown the key.
+    let mut connections = Vec::<(JoinHandle<_>, Rc<Cell<bool>>)>::new();
     loop {
-        while connections.try_join_next().is_some() {}
-        if connections.len() == CONNECTIONS_MAX {
-            connections.join_next().await;
-        }
         let Ok((stream, _)) = listener.accept().await else {
             tokio::time::sleep(AFTER_REFUSAL).await;
             continue;
         };
-        let console = Rc::clone(console);
-        let service = hyper::service::service_fn(move |request| {
+        connections.retain(|(task, _)| !task.is_finished());
+        if connections.len() == CONNECTIONS_MAX {
+            // So other users of the machine cannot keep the operator out.
+            let stranger = connections.iter().position(|(_, has_key)| !has_key.get());
+            connections.remove(stranger.unwrap_or(0)).0.abort();
+        }
+        let (console, has_key) = (Rc::clone(console), Rc::new(Cell::new(false)));
+        let shown = Rc::clone(&has_key);
+        let service = hyper::service::service_fn(move |request: Request<Incoming>| {
+            shown.set(console.guard.has_key(request.headers()));
             let console = Rc::clone(&console);
             async move {
                 let mut response = Box::pin(answer(&console, request)).await;
@@ -63,7 +69,12 @@ pub(super) async fn serve(listener: TcpListener, console: &Rc<Console>) -> Infal
         });
         let mut server = http1::Builder::new();
         server.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX).max_buf_size(HEAD_LEN_MAX);
-        connections.spawn_local(server.serve_connection(TokioIo::new(stream), service));
+        connections.push((
+            tokio::task::spawn_local(server.serve_connection(TokioIo::new(stream), service)),
+            has_key,
+        ));
+        // Gives the connection its turn before a later one can take its place.
+        tokio::task::yield_now().await;
     }
 }
 
@@ -106,7 +117,7 @@ async fn call(console: &Rc<Console>, name: &str, body: &[u8]) -> Result<Response
         "client" => client::show(console, &read(body)?).await?,
         "act" => acts::act(console, read(body)?).await?,
         "versions" => network::versions(console).await?,
-        "check" => network::check(&read(body)?),
+        "check" => network::check(read(body)?).await?,
         "review" => network::review(console, read(body)?).await?,
         "apply" => network::apply(console, read(body)?).await?,
         // The editor gets its text as it is, and marks odd characters itself.

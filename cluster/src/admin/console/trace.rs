@@ -9,10 +9,10 @@ use leasehold_proto::trace::{LINK_LAYER_LEN_MAX, TracedClient};
 use leasehold_proto::words::hex_octets;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 
 use super::server::Body;
-use super::{Console, unclear};
+use super::{Console, other, unclear};
 use crate::admin::parse_duid;
 use crate::admin::trace::view::Line;
 use crate::admin::trace::{each_line, text};
@@ -21,6 +21,8 @@ use crate::output;
 
 /// A page that somebody forgot traces no longer than this.
 const SPAN: Duration = Duration::from_secs(3600);
+/// Each holds a connection, and a browser opens only six for all tabs.
+const AT_ONCE_MAX: usize = 3;
 
 #[derive(Deserialize)]
 #[serde(tag = "by", content = "value", rename_all = "snake_case")]
@@ -40,6 +42,10 @@ pub(super) fn start(console: &Rc<Console>, whom: &Whom) -> Result<Body, Failure>
             .ok_or_else(|| unclear("write a hardware address as 02:00:5e:10:00:01"))?,
         Whom::Peer(address) => TracedClient::Peer(address.to_bits()),
     };
+    static PLACES: Semaphore = Semaphore::const_new(AT_ONCE_MAX);
+    let place = PLACES
+        .try_acquire()
+        .map_err(|_| other(format!("{AT_ONCE_MAX} traces run in other tabs: stop one of them")))?;
     let (console, (lines, mut read)) = (Rc::clone(console), mpsc::channel::<Value>(16));
     tokio::task::spawn_local(async move {
         let send = async |line: &Line| {
@@ -52,6 +58,7 @@ pub(super) fn start(console: &Rc<Console>, whom: &Whom) -> Result<Body, Failure>
             ended = each_line(&console.access, Some(client), SPAN, send) => ended,
             () = lines.closed() => Ok(()),
         };
+        drop(place);
         if let Err(failure) = ended {
             let _ = lines.send(json!({ "error": output::shown(failure) })).await;
         }

@@ -96,13 +96,13 @@ pub(super) async fn list(
                 .address
                 .is_none_or(|at| wait.prefix.iter().flat_map(convert::prefix).any(|p| p.overlaps(at)))
     });
-    waits.truncate(limit);
     let pieces: Vec<Vec<String>> = if filter.waiting {
         let names: BTreeSet<String> = waits.iter().map(|wait| wait.host.clone()).collect();
         Vec::from_iter(names).chunks(HOSTS_AT_ONCE).map(<[_]>::to_vec).collect()
     } else {
         vec![filter.name.as_slice().to_vec()]
     };
+    waits.truncate(limit);
     let (mut hosts, mut filtered) = (Vec::new(), Ok(()));
     for names in pieces {
         let request = v1::ListHostsRequest { stale, names, at: filter.address.map(Into::into), from: None };
@@ -114,6 +114,9 @@ pub(super) async fn list(
             filtered.is_ok() && hosts.len() < limit
         };
         each(access, request, take).await?;
+        if filtered.is_err() || hosts.len() >= limit {
+            break;
+        }
     }
     filtered?;
     print(command, &ListView { hosts, waits: waits.into_iter().map(WaitView::of).collect() }, lines)

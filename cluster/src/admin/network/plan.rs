@@ -99,7 +99,11 @@ impl Plan {
             match understood(Network::from_wire(old)).and_then(|old| Ok((old, new?))) {
                 Ok((old, new)) => {
                     change.differences = Some(differences(&old, &new));
-                    change.unserved = unserved::ask(access, &old, &new).await;
+                    match unserved::ask(access, &old, &new).await {
+                        Ok(lines) => change.unserved = lines,
+                        Err(error) => warnings
+                            .push(format!("whether frontends run for all clients cannot be told: {error}")),
+                    }
                     is_felt |= changes_server(&old, &new) || !change.unserved.is_empty();
                 }
                 // The store has accepted the file, and its check is the one that counts.

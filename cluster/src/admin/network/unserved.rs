@@ -5,15 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use leasehold_proto::network::Network;
 use leasehold_proto::v1;
 
-use crate::admin::connect::StoreAccess;
+use crate::admin::connect::{AdminError, StoreAccess};
 
-/// A line for each relationship whose clients nobody would serve. None if the store cannot be asked.
-pub(super) async fn ask(access: &StoreAccess, old: &Network, new: &Network) -> Vec<String> {
+/// A line for each relationship whose clients nobody would serve.
+pub(super) async fn ask(
+    access: &StoreAccess,
+    old: &Network,
+    new: &Network,
+) -> Result<Vec<String>, AdminError> {
     let frontends =
         access.call(async |mut store| store.list_frontends(v1::ListFrontendsRequest::default()).await).await;
     let pools = access.call(async |mut store| store.list_pools(v1::ListPoolsRequest::default()).await).await;
-    let (Ok(frontends), Ok(pools)) = (frontends, pools) else { return Vec::new() };
-    lines(old, new, &frontends.frontends, &pools.pools)
+    Ok(lines(old, new, &frontends?.frontends, &pools?.pools))
 }
 
 fn lines(old: &Network, new: &Network, sessions: &[v1::FrontendInfo], pools: &[v1::PoolInfo]) -> Vec<String> {

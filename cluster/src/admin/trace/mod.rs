@@ -49,7 +49,7 @@ struct Whom {
     /// The client with this DUID: in hexadecimal, with colons, dashes or neither.
     #[arg(long, value_parser = super::client::parse_duid, value_name = "HEX")]
     duid: Option<Duid>,
-    /// The client with this link-layer address, if its relay tells it (RFC 6939): as 02:00:5e:10:00:01.
+    /// The client with this link-layer address, if its relay tells it (RFC 6939) or its DUID holds it: as 02:00:5e:10:00:01.
     #[arg(long, value_name = "MAC")]
     link_layer: Option<LinkLayer>,
     /// The client with this address of its own, mostly link-local: source or innermost peer-address.
@@ -61,7 +61,7 @@ impl TraceArguments {
     /// A hint to print first, if the given DUID looks like a hardware address.
     pub(super) fn hint(&self) -> Option<String> {
         let slip = hardware_address(self.client.duid.as_ref()?)?;
-        Some(format!("{slip}; where a relay tells it, --link-layer follows a hardware address"))
+        Some(format!("{slip}; --link-layer follows a hardware address"))
     }
 }
 

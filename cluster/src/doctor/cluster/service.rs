@@ -60,7 +60,10 @@ pub(super) fn pools(answer: &v1::ListPoolsAnswer, warnings: &[String]) -> Vec<Ve
     let mut verdicts = vec![Verdict::Well("each has a tenth left, or more".to_owned())];
     for pool in answer.pools.iter().filter(|pool| !pool.retired && !pool.renew_only) {
         let taken = pool.leases.iter().filter(|leases| leases.state() != v1::LeaseState::Free);
-        let (taken, slots) = (taken.map(|leases| u128::from(leases.count)).sum::<u128>(), count(&pool.slots));
+        let (taken, slots) = (
+            taken.map(|leases| u128::from(leases.count)).sum::<u128>() + u128::from(pool.set_aside),
+            count(&pool.slots),
+        );
         let is_told =
             warnings.iter().any(|warning| warning.starts_with(&format!("pool {} is full", pool.name)));
         if slots.saturating_sub(taken).saturating_mul(10) < slots && !is_told {

@@ -10,7 +10,7 @@ pub(super) mod leases;
 mod links;
 mod options;
 mod scope;
-mod syntax;
+pub(crate) mod syntax;
 #[cfg(test)]
 mod tests;
 mod verdicts;

@@ -45,6 +45,11 @@ impl Token {
     }
 }
 
+/// The octets of a text that begins with a quotation mark, as dhcpd and dhclient write it.
+pub(crate) fn quoted_octets(text: &str) -> Option<Vec<u8>> {
+    Reader::new(Path::new(""), text.starts_with('"').then_some(text)?).text().ok()?.octets()
+}
+
 /// A number as in C: hexadecimal after `0x`, octal after `0`.
 pub(super) fn number(word: &str) -> Option<i64> {
     match (word.strip_prefix("0x"), word.strip_prefix('0')) {

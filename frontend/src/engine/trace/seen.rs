@@ -30,7 +30,10 @@ impl Marks<'_> {
     fn fit(&self, client: &TracedClient) -> bool {
         match client {
             TracedClient::Duid(duid) => self.duid == Some(duid.as_bytes()),
-            TracedClient::LinkLayer(octets) => self.link_layer == Some(octets.as_slice()),
+            TracedClient::LinkLayer(octets) => {
+                let in_duid = matches!(self.duid, Some([0, 1, _, _, _, _, _, _, address @ ..] | [0, 3, _, _, address @ ..]) if address == octets.as_slice());
+                in_duid || self.link_layer == Some(octets.as_slice())
+            }
             TracedClient::Peer(bits) => self.address.to_bits() == *bits,
         }
     }

@@ -4,13 +4,23 @@ use super::super::replica::Replica;
 use crate::machine::{Machine, PoolShare, PoolView};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::v1;
+use leasehold_proto::words::PoolId;
 
-/// Every pool generation, by name and number.
+/// Every pool generation, with what the leader has counted as set aside.
 pub(super) fn pools(replica: &Replica) -> v1::ListPoolsAnswer {
+    let mut pools = committed(replica);
+    for pool in &mut pools {
+        pool.set_aside = replica.full_pools.set_aside(PoolId(pool.id)).try_into().unwrap_or(u64::MAX);
+    }
+    v1::ListPoolsAnswer { pools, cluster_time_ms: replica.time().as_millis() }
+}
+
+/// Every pool generation, by name and number, as all nodes have it at one revision.
+pub(super) fn committed(replica: &Replica) -> Vec<v1::PoolInfo> {
     let mut pools: Vec<v1::PoolInfo> =
         replica.machine.pool_views().map(|view| info(replica, &view)).collect();
     pools.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
-    v1::ListPoolsAnswer { pools, cluster_time_ms: replica.time().as_millis() }
+    pools
 }
 
 fn info(replica: &Replica, view: &PoolView) -> v1::PoolInfo {
@@ -31,6 +41,7 @@ fn info(replica: &Replica, view: &PoolView) -> v1::PoolInfo {
         closed_first_ms: view.closed_until.map_or(0, |until| until.first.as_millis()),
         closed_last_ms: view.closed_until.map_or(0, |until| until.last.as_millis()),
         leases: view.leases.iter().filter(|(_, count)| *count > 0).map(counted).collect(),
+        set_aside: 0,
         shares: replica.machine.pool_shares(view.id).into_iter().map(share).collect(),
     }
 }

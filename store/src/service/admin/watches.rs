@@ -127,7 +127,7 @@ async fn send_pools(node: RaftNode<Replica>, pieces: Pieces<v1::PoolPiece>) -> R
         need_current(&node, false)?;
         let (all, revision, time) = {
             let replica = lock(node.holder());
-            (pools::pools(&replica).pools, replica.revision(), replica.machine.time())
+            (pools::committed(&replica), replica.revision(), replica.machine.time())
         };
         let is_whole = told.is_none();
         let mut before = told.take().unwrap_or_default();

@@ -42,6 +42,12 @@ fn a_network_with_everything_in_it_reads_back_as_it_was() {
 }
 
 #[test]
+fn a_link_with_a_single_address_reads_back() {
+    let config = read(&LEAST.replacen("/64\"]", "/64\", \"3000::1/128\"]", 1));
+    assert_eq!(read(&network_toml(&config.network).unwrap()).to_wire(), config.to_wire());
+}
+
+#[test]
 fn the_everything_file_leaves_nothing_of_the_form_at_its_default() {
     let wire = read(EVERYTHING).to_wire();
     let link = &wire.links[0];

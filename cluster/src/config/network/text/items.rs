@@ -123,7 +123,12 @@ impl LinkText {
         let short = selectors.first().is_some_and(is_short).then(|| selectors.remove(0));
         Self {
             name: wire.name,
-            prefixes: link.prefixes.iter().map(ToString::to_string).collect(),
+            // Also with the length 128, which the reader wants.
+            prefixes: link
+                .prefixes
+                .iter()
+                .map(|prefix| format!("{}/{}", prefix.ip(), prefix.len_bits()))
+                .collect(),
             values,
             classes: wire.classes,
             interface_id: short.map(|selector| octets_text(&selector.interface_id)),

@@ -226,7 +226,9 @@ fn sv_152_sv_156_a_relayed_message_is_told_with_its_relays_and_matched_by_the_li
     let event = one(&mut lab);
     assert_eq!((event.link.as_str(), event.link_by.as_str()), ("wan", "selector"));
     lab.send(Msg::solicit().xid([5, 5, 5]).na(1, &[])).expect("an Advertise");
-    assert!(events(&mut lab).is_empty(), "without a relay the link-layer address is not known");
+    assert!(events(&mut lab).is_empty(), "neither a relay nor the DUID tells this address");
+    lab.send(Msg::solicit().client(&[&[0, 3][..], &option].concat()).na(1, &[])).expect("an Advertise");
+    assert_eq!(one(&mut lab).traces, [1], "the DUID holds it");
 }
 
 #[test]
