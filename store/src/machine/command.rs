@@ -126,9 +126,9 @@ pub enum Command {
         /// As in [`Command::DeclareDown`].
         newest: Epoch,
     },
-    /// An operator ends a lease. It becomes free without waiting for sessions that are gone. This is an override, too.
-    EndLease(Prefix),
-    /// An operator takes a lease from its client, or sets the end of its quarantine.
+    /// An operator frees a lease, without waiting for sessions that are gone. This is an override, too.
+    FreeLease(Prefix),
+    /// An operator ends a lease, puts it into quarantine, or lifts that. Every promise is waited for.
     Quarantine(QuarantineOrder),
     /// An operator adds hosts to the store.
     PutHosts {
@@ -265,6 +265,10 @@ impl CommandBatch {
 }
 
 impl Command {
+    /// The former name of [`Command::FreeLease`], which `leasehold shadow` still uses.
+    #[expect(non_upper_case_globals, reason = "it stands for a variant")]
+    pub const EndLease: fn(Prefix) -> Self = Self::FreeLease;
+
     fn from_wire(raw: v1::Command) -> Result<Self, CommandError> {
         use v1::command::Body;
         Ok(match raw.body.ok_or(ConvertError::Missing("command"))? {
@@ -302,7 +306,7 @@ impl Command {
                 frontend: FrontendId::new(&r.frontend).map_err(ConvertError::from)?,
                 newest: Epoch(r.newest),
             },
-            Body::EndLease(e) => Self::EndLease(leasehold_proto::convert::prefix(
+            Body::FreeLease(e) => Self::FreeLease(leasehold_proto::convert::prefix(
                 e.prefix.as_ref().ok_or(ConvertError::Missing("prefix"))?,
             )?),
             Body::PutHosts(v1::PutHosts { hosts, replace }) => Self::PutHosts { hosts, replace },
@@ -369,7 +373,7 @@ impl Command {
                 frontend: frontend.as_str().to_owned(),
                 newest: newest.0,
             }),
-            Self::EndLease(prefix) => Body::EndLease(v1::EndLease { prefix: Some((*prefix).into()) }),
+            Self::FreeLease(prefix) => Body::FreeLease(v1::FreeLease { prefix: Some((*prefix).into()) }),
             Self::PutHosts { hosts, replace } => {
                 Body::PutHosts(v1::PutHosts { hosts: hosts.clone(), replace: *replace })
             }

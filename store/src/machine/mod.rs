@@ -100,7 +100,7 @@ impl Machine {
                 Command::RemoveFrontend { frontend, newest } => {
                     self.remove_frontend(frontend, *newest, &mut out)
                 }
-                Command::EndLease(prefix) => self.end_by_order(*prefix, &mut out),
+                Command::FreeLease(prefix) => self.free_by_order(*prefix, &mut out),
                 Command::PutHosts { hosts, replace } => self.put_hosts(hosts, *replace, &mut out),
                 Command::RemoveHosts(names) => self.remove_hosts(names, &mut out),
                 Command::ImportLeases(import) => self.import_leases(import, &mut out),

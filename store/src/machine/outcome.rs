@@ -60,8 +60,8 @@ pub enum Outcome {
     Declared(Vec<Epoch>),
     /// The declaration, or its withdrawal, was refused.
     DeclareRefused(DeclareRefusal),
-    /// An operator's order has ended a lease. `false`: there was none.
-    LeaseEnded(bool),
+    /// An operator has freed a lease. It is free once present sessions have acknowledged that. `false`: there was none.
+    LeaseFreed(bool),
     /// An order about a quarantine is carried out. `false`: the lease is not in a state for it, or is another client's.
     Quarantined(bool),
     /// What became of each host of a command.

@@ -171,7 +171,7 @@ impl Machine {
 
     /// An operator says that nobody has a fixed lease of this address, whatever sessions that are gone may have
     /// promised. Returns whether that changes anything.
-    pub(in crate::machine) fn end_fixed_by_order(&mut self, prefix: Prefix, out: &mut Applied) -> bool {
+    pub(in crate::machine) fn free_fixed_by_order(&mut self, prefix: Prefix, out: &mut Applied) -> bool {
         let Some(mut record) = self.reservations.get(&prefix).cloned() else { return false };
         if let Some(former) = record.wait.as_mut().and_then(|wait| wait.former.as_mut()) {
             former.is_overridden = true;

@@ -95,18 +95,18 @@ impl Machine {
         true
     }
 
-    /// An operator ends a lease. It is free once all sessions that are not gone have acknowledged this.
-    pub(in crate::machine) fn end_by_order(&mut self, prefix: Prefix, out: &mut Applied) -> Outcome {
-        let was_fixed = self.end_fixed_by_order(prefix, out);
+    /// An operator frees a lease. It is free once all sessions that are not gone have acknowledged this.
+    pub(in crate::machine) fn free_by_order(&mut self, prefix: Prefix, out: &mut Applied) -> Outcome {
+        let was_fixed = self.free_fixed_by_order(prefix, out);
         let has_ended = [LeaseState::Free, LeaseState::PendingFree];
         let lease = self.leases.get(&prefix).filter(|lease| !has_ended.contains(&lease.state)).cloned();
         let pool = lease.as_ref().and_then(|lease| self.pools.get(&lease.pool));
         let relationship = pool.map(|state| state.pool.relationship);
         let (Some(lease), Some(relationship)) = (lease, relationship) else {
-            return Outcome::LeaseEnded(was_fixed);
+            return Outcome::LeaseFreed(was_fixed);
         };
         self.end_as(LeaseState::PendingFree, lease.as_ref().clone(), relationship, out);
-        Outcome::LeaseEnded(true)
+        Outcome::LeaseFreed(true)
     }
 
     pub(super) fn end_as(

@@ -193,7 +193,7 @@ impl Machine {
     }
 }
 
-/// An operator has ended the lease, and said that sessions which are gone count for nothing.
+/// An operator has freed the lease, and said that sessions which are gone count for nothing.
 fn is_overridden(session: &Session, lease: &Lease) -> bool {
     lease.state == LeaseState::PendingFree && session.is_gone()
 }

@@ -18,7 +18,7 @@ fn each_way_in_which_a_lease_begins_and_ends_is_listed_once() {
     assert_eq!(lab.take_changes(), [Leased; 4]);
     lab.tell(a, lab.update(UpdateKind::Release, address(0x10), 0)).unwrap();
     lab.tell(a, lab.update(UpdateKind::Decline, address(0x11), 1)).unwrap();
-    lab.apply(vec![Command::EndLease(address(0x12))]);
+    lab.apply(vec![Command::FreeLease(address(0x12))]);
     lab.pass_with(a, 3000);
     assert_eq!(lab.take_changes(), [Released, Declined, Ended, Expired]);
 }

@@ -66,13 +66,13 @@ fn held_for_ever() -> (Lab, Epoch) {
 #[test]
 fn r2_an_operator_frees_a_lease_that_a_gone_frontend_holds_for_ever() {
     let (mut lab, b) = held_for_ever();
-    let ended = |lab: &mut Lab| lab.apply(vec![Command::EndLease(address(0x10))]).outcomes.remove(0);
-    assert_eq!(ended(&mut lab), Outcome::LeaseEnded(true));
+    let freed = |lab: &mut Lab| lab.apply(vec![Command::FreeLease(address(0x10))]).outcomes.remove(0);
+    assert_eq!(freed(&mut lab), Outcome::LeaseFreed(true));
     assert_eq!(lab.state(address(0x10)), LeaseState::PendingFree, "`b` may be extending it");
-    assert_eq!(ended(&mut lab), Outcome::LeaseEnded(false));
+    assert_eq!(freed(&mut lab), Outcome::LeaseFreed(false));
     lab.acknowledge(b);
     assert_eq!(lab.state(address(0x10)), LeaseState::Free);
-    assert_eq!(ended(&mut lab), Outcome::LeaseEnded(false));
+    assert_eq!(freed(&mut lab), Outcome::LeaseFreed(false));
 }
 
 #[test]

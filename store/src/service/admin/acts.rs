@@ -94,8 +94,8 @@ impl AdminService {
             Status::not_found(format!("{address} is not leased: there is nothing to free"))
         };
         let (prefix, mut ended) = covering.ok_or_else(nothing)?;
-        match self.propose(Command::EndLease(prefix)).await? {
-            Outcome::LeaseEnded(true) => {
+        match self.propose(Command::FreeLease(prefix)).await? {
+            Outcome::LeaseFreed(true) => {
                 let mut replica = lock(&self.replica);
                 replica.note_event(&prefix.to_string(), "lease ended", by, true);
                 if ended.fixed {
@@ -108,7 +108,7 @@ impl AdminService {
                 }
                 Ok(view::lease(&replica, replica.machine.lease(prefix).ok_or_else(nothing)?))
             }
-            Outcome::LeaseEnded(false) => Err(nothing()),
+            Outcome::LeaseFreed(false) => Err(nothing()),
             other => Err(words::unexpected(&other)),
         }
     }

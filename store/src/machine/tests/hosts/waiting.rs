@@ -153,7 +153,7 @@ fn r10_an_operator_overrides_the_lease_and_sessions_that_are_gone_but_no_present
     lab.open("b");
     lab.remove_host("printer").unwrap();
     assert_eq!(lab.waits(address(OUTSIDE)), ["lease 607600", "a 907900", "b 907900"]);
-    lab.apply(vec![Command::EndLease(address(OUTSIDE))]);
+    lab.apply(vec![Command::FreeLease(address(OUTSIDE))]);
     assert_eq!(lab.waits(address(OUTSIDE)), ["a 907900"]);
     lab.acknowledge(a);
     assert_eq!(lab.access(OUTSIDE), None);
