@@ -1,22 +1,40 @@
-//! Counting and listing leases in pieces, so that the lock is held only for moments.
+//! Finding a lease. Counting and listing leases in pieces, so that the lock is held only for moments.
 //!
 //! A list does not show one single moment. Each piece is as of when it was read, and none is older than the call.
 
 use super::super::replica::{SharedReplica, lock};
-use super::reservations::leases_above;
-use super::{view, words};
+use super::reservations::{lease_covering, leases_above};
+use super::{AdminService, view, words};
 use crate::machine::Machine;
 use futures::stream::{self, Stream};
 use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::v1;
 use leasehold_proto::words::{Duid, LinkId, Prefix};
+use leasehold_proto::{convert, v1};
 use std::collections::VecDeque;
+use std::net::Ipv6Addr;
 use tonic::Status;
 
 /// The most records that are looked at while the lock is held once.
 pub(super) const PIECE_LOOKED_AT: usize = 8192;
 /// The most records that one piece lists.
 const PIECE_LISTED: usize = 512;
+
+impl AdminService {
+    /// The lease that covers an address.
+    pub(super) async fn find(&self, request: &v1::FindLeaseRequest) -> Result<v1::LeaseInfo, Status> {
+        let address = convert::address(&request.address, "address")
+            .map_err(|error| Status::invalid_argument(error.to_string()))?;
+        self.be_current(request.stale).await?;
+        let replica = lock(&self.replica);
+        let lease = lease_covering(&replica.machine, address).ok_or_else(|| {
+            let address = Ipv6Addr::from_bits(address);
+            Status::not_found(format!(
+                "there is no record of {address}. It was never leased, or its record was dropped since"
+            ))
+        })?;
+        Ok(view::lease(&replica, &lease))
+    }
+}
 
 /// Which leases are wanted.
 #[derive(Debug, Clone)]

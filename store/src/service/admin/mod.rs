@@ -21,9 +21,11 @@ pub(super) mod pages;
 mod pools;
 mod processes;
 mod quarantine;
+mod ranges;
 mod reconfigure;
 mod registrations;
 mod reservations;
+mod status;
 mod trace;
 pub(super) mod view;
 pub(super) mod warnings;
@@ -77,6 +79,11 @@ impl AdminService {
     /// unless stale data will do.
     async fn read<T>(&self, request: &Request<T>, stale: bool) -> Result<(), Status> {
         may_read(request)?;
+        self.be_current(stale).await
+    }
+
+    /// As [`Self::read`], for a caller whose role was checked.
+    async fn be_current(&self, stale: bool) -> Result<(), Status> {
         if stale { Ok(()) } else { self.lead(words::no_quorum_to_read).await }
     }
 

@@ -104,6 +104,9 @@ impl AdminService {
         request: v1::PageLeasesRequest,
         caller: Caller,
     ) -> Result<v1::PageLeasesAnswer, Status> {
+        // Later pages come from the list that this node keeps, also if it leads no more.
+        let is_later = !request.page_token.is_empty();
+        self.be_current(is_later || request.selection.as_ref().is_some_and(|which| which.stale)).await?;
         let (id, list, from) = if request.page_token.is_empty() {
             let _alone = self.lists.collecting.lock().await;
             (None, Arc::new(collect(&self.replica, &request.selection.unwrap_or_default()).await?), 0)

@@ -1,0 +1,54 @@
+//! How the cluster and its store nodes stand, as this node sees them.
+
+use super::super::replica::lock;
+use super::{AdminService, pools, processes, reservations, view, warnings, words};
+use leasehold_proto::v1;
+use tonic::Status;
+
+impl AdminService {
+    pub(super) async fn summary(&self) -> v1::StatusAnswer {
+        let reserved = reservations::count(&self.replica).await;
+        let metrics = self.node.metrics_now();
+        let processes = self.node.processes();
+        let mut replica = lock(&self.replica);
+        replica.look_at_states();
+        let warnings = warnings::all(&replica, &metrics, &processes, &self.older_members(&replica.machine));
+        let (cluster, incarnation) = replica.machine.cluster().unwrap_or((&self.cluster, 0));
+        v1::StatusAnswer {
+            cluster: cluster.to_owned(),
+            node: self.name.clone(),
+            leader: metrics.leader.map(|l| l.name).unwrap_or_default(),
+            term: metrics.term,
+            applied_index: replica.machine.applied().0,
+            cluster_time_ms: replica.time().as_millis(),
+            network_version: replica.machine.network().map_or(0, |n| n.version),
+            leases: pools::leases_of_all(&replica.machine),
+            relationships: view::relationships(&replica),
+            incarnation: u32::from(incarnation),
+            grants_held_until_ms: replica.machine.grants_held_until().as_millis(),
+            frontends_awaited: replica.machine.awaited_frontends().map(ToString::to_string).collect(),
+            pools_not_held: replica.machine.pools_ahead().map(str::to_owned).collect(),
+            warnings,
+            reservations: reserved.all,
+            reservations_waiting: reserved.waiting,
+            fixed_leases: reserved.leased,
+            processes: processes::heard(&replica, processes, &self.name),
+        }
+    }
+
+    pub(super) fn store_nodes(&self, stale: bool) -> Result<v1::ListStoreNodesAnswer, Status> {
+        let metrics = self.node.metrics_now();
+        // Only the leader knows how far each node is; with no leader, any node's view is better than none.
+        let other = metrics.leader.as_ref().filter(|_| metrics.leader_id != Some(metrics.raft_id));
+        if let Some(leader) = other.filter(|_| !stale) {
+            return Err(words::not_leader(leader));
+        }
+        // A node that is joining knows no leader yet, and little about the other nodes.
+        let is_member =
+            metrics.members.iter().any(|member| member.raft_id == metrics.raft_id && member.voter);
+        if metrics.leader.is_none() && !is_member && !stale {
+            return Err(words::joining());
+        }
+        Ok(v1::ListStoreNodesAnswer { nodes: view::store_nodes(&metrics, &self.node.processes()) })
+    }
+}
