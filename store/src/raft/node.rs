@@ -129,6 +129,9 @@ impl<R: Replicated> RaftNode<R> {
         let raft = Raft::new(disk.raft_id, raft_config, channels.clone(), disk.log.clone(), machine)
             .await
             .map_err(|error| StartError::Raft(error.to_string()))?;
+        // Until Raft has answered once, its metrics are those of a blank node, and `formation` would ask to join with a
+        // folder that has voted. If Raft fails instead, the metrics tell why.
+        let _ = raft.is_initialized().await;
         let (sender, metrics) = watch::channel(channels.placed(metrics::now(&raft)));
         let shown = metrics::Shown { sender, channels: channels.clone() };
         let following = tokio::spawn(metrics::follow(raft.clone(), shown, disk_speed.clone(), stop.clone()));
