@@ -80,7 +80,8 @@ struct Step<'a, R: Replicated> {
 
 impl<R: Replicated> Step<'_, R> {
     async fn take(&mut self, change: &Change) -> Result<(), Unfinished> {
-        if self.now.role != NodeRole::Leader {
+        // A node that was elected during its own removal leads for a moment after it.
+        if self.now.role != NodeRole::Leader || !self.now.is_voter() {
             return Err(Unfinished::Undecided("this store node does not lead any more".into()));
         }
         if !metrics::is_settled(&self.inner.raft) {
