@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use crate::support::{Cluster, OF_A_LATER_RELEASE, config, payload, start, until};
+use crate::counter::{OF_A_LATER_RELEASE, payload};
+use crate::support::{Cluster, config, start, until};
 use leasehold_store::raft::{NodeRole, OnDamage, ProposeError};
 use leasehold_store::rocks::{DiskLimits, LogBatch, LogDb};
 
@@ -66,6 +67,18 @@ async fn a_wiped_node_rejoins_under_a_new_id_and_the_old_one_is_gone() {
         members.len() == 3 && members.iter().all(|member| member.raft_id != old_id && member.voter)
     })
     .await;
+    cluster.stop().await;
+}
+
+/// One that took itself for blank would ask to join, and be let in with a folder that was replaced since. On one thread,
+/// Raft has not run at all unless the start waits for it.
+#[tokio::test]
+async fn a_node_knows_that_it_votes_as_soon_as_it_has_started() {
+    let mut cluster = Cluster::start(&["a", "b"]).await;
+    cluster.propose(0).await;
+    cluster.halt("b").await;
+    cluster.launch("b").await;
+    assert!(cluster.nodes["b"].now().is_voter());
     cluster.stop().await;
 }
 

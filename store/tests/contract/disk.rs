@@ -7,7 +7,8 @@ use std::process::{Child, Command, Stdio};
 
 use futures::future::join_all;
 
-use crate::support::{Running, addresses, config, copy_folder, payload, start, until};
+use crate::counter::payload;
+use crate::support::{Running, addresses, config, copy_folder, start, until};
 use leasehold_store::raft::{NodeAddress, ProposeError, StartError};
 use leasehold_store::rocks::{DiskLimits, LogBatch, LogDb};
 

@@ -11,7 +11,8 @@ use leasehold_store::raft::{NodeMetrics, NodeRole, OnDamage, ReadError};
 use tonic::Code;
 use tonic::transport::Channel;
 
-use crate::support::{Cluster, LOADING_MS, addresses, copy_folder, until};
+use crate::counter::LOADING_MS;
+use crate::support::{Cluster, addresses, copy_folder, until};
 
 fn voters(now: &NodeMetrics) -> usize {
     now.members.iter().filter(|member| member.voter).count()

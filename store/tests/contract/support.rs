@@ -1,131 +1,28 @@
-//! What the storage contract tests share: a small replicated state machine whose rows prove that they are exactly
-//! one prefix of the log, and nodes that talk over loopback.
+//! What the storage contract tests share: nodes that talk over loopback, and clusters of them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper_util::rt::TokioIo;
 use leasehold_proto::identity::{Caller, PeerInfo};
 use leasehold_proto::tls::Security;
 use leasehold_store::raft::{
-    AppliedEntry, ConnectError, Connector, NodeAddress, NodeConfig, NodeMetrics, NodeRole, ProposeError,
-    RaftNode, Replicated, StartError, connector,
+    Connector, NodeAddress, NodeConfig, NodeMetrics, NodeRole, ProposeError, RaftNode, StartError, Timing,
+    connector,
 };
-use leasehold_store::row::{Row, RowError};
-use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
-use tokio::sync::watch;
 use tonic::service::interceptor::InterceptedService;
+use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
-use tonic::transport::{Endpoint, Server};
+
+use crate::counter::{Counter, payload};
+use crate::ways::Ways;
 
 /// Nothing in these tests takes longer, however busy the machine is.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
-
-const SLOTS: u64 = 50;
-
-/// How long it takes to load a state, in milliseconds, as if it had a million leases.
-pub(crate) static LOADING_MS: AtomicU64 = AtomicU64::new(0);
-
-/// A state machine that counts the entries that it applies. Row `total` has the count and a chained checksum, and row
-/// `slot-N` the last count of that slot. So rows of two different prefixes contradict each other.
-#[derive(Default)]
-pub(crate) struct Counter {
-    pub(crate) total: u64,
-    pub(crate) chain: u64,
-    slots: BTreeMap<u64, u64>,
-    /// The total right after the last restore.
-    pub(crate) restored: u64,
-    pub(crate) restores: u32,
-}
-
-pub(crate) fn chained(chain: u64, payload: &[u8]) -> u64 {
-    payload.iter().fold(chain ^ 0xcbf2_9ce4_8422_2325, |sum, byte| {
-        (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
-    })
-}
-
-/// The payload that the tests propose as number `n`, counted from 0.
-pub(crate) fn payload(n: u64) -> Bytes {
-    let mut bytes = n.to_be_bytes().to_vec();
-    bytes.resize(64, 7);
-    bytes.into()
-}
-
-impl Counter {
-    /// Checks that the state is what `total` proposals of [`payload`], in order, make.
-    pub(crate) fn check(&self) {
-        let chain = (0..self.total).fold(0, |chain, n| chained(chain, &payload(n)));
-        assert_eq!(self.chain, chain, "the chain of {} entries", self.total);
-        for slot in 0..SLOTS.min(self.total) {
-            let last = (0..self.total).rev().find(|n| n % SLOTS == slot);
-            assert_eq!(self.slots.get(&slot).copied(), last, "slot {slot} of {}", self.total);
-        }
-    }
-}
-
-/// An entry after which the state has a row that no program can read.
-pub(crate) const OF_A_LATER_RELEASE: &[u8] = b"of a later release";
-
-impl Replicated for Counter {
-    type Outcome = u64;
-    type State = Self;
-    const FORMAT: u32 = 1;
-
-    fn apply(&mut self, _log_index: u64, _term: u64, payload: &[u8]) -> AppliedEntry<u64> {
-        let slot = self.total % SLOTS;
-        self.slots.insert(slot, self.total);
-        let mut rows = vec![Row {
-            key: format!("slot-{slot:04}").into_bytes(),
-            value: Some(self.total.to_be_bytes().to_vec()),
-        }];
-        self.chain = chained(self.chain, payload);
-        self.total += 1;
-        let mut total = self.total.to_be_bytes().to_vec();
-        total.extend(self.chain.to_be_bytes());
-        rows.push(Row { key: b"total".to_vec(), value: Some(total) });
-        if payload == OF_A_LATER_RELEASE {
-            rows.push(Row { key: b"unknown".to_vec(), value: Some(Vec::new()) });
-        }
-        AppliedEntry { outcome: self.total, rows }
-    }
-
-    fn load(rows: &mut dyn Iterator<Item = Row>) -> Result<Self, RowError> {
-        let mut state = Self::default();
-        let mut last = None;
-        for row in rows {
-            assert!(last < Some(row.key.clone()), "rows come in key order");
-            last = Some(row.key.clone());
-            if row.key == b"unknown" {
-                return Err(RowError { key: row.key, detail: "format 4 is not this program's 3".into() });
-            }
-            let value = row.value.expect("restored rows have values");
-            let number = |at: usize| u64::from_be_bytes(value[at..at + 8].try_into().unwrap());
-            if row.key == b"total" {
-                (state.total, state.chain) = (number(0), number(8));
-            } else {
-                let slot = String::from_utf8(row.key[5..].to_vec()).unwrap().parse().unwrap();
-                state.slots.insert(slot, number(0));
-            }
-        }
-        state.restored = state.total;
-        std::thread::sleep(Duration::from_millis(LOADING_MS.load(Ordering::Relaxed)));
-        if std::env::var("LEASEHOLD_CONTRACT_RECOVER").is_err() {
-            state.check();
-        }
-        Ok(state)
-    }
-
-    fn replace(&mut self, state: Self) -> Self {
-        let restores = self.restores + 1;
-        std::mem::replace(self, Self { restores, ..state })
-    }
-}
 
 /// A node and its gRPC server.
 pub(crate) struct Running {
@@ -222,51 +119,6 @@ pub(crate) fn config(name: &str, members: &[NodeAddress], data_dir: &Path) -> No
     config
 }
 
-/// The connections between nodes, each of which can be cut.
-#[derive(Clone, Default)]
-pub(crate) struct Ways {
-    cut: Arc<watch::Sender<BTreeSet<(String, String)>>>,
-}
-
-impl Ways {
-    /// Cuts two nodes off from each other. Their connections break.
-    pub(crate) fn cut(&self, one: &str, other: &str) {
-        self.cut.send_modify(|cut| {
-            cut.insert((one.to_owned(), other.to_owned()));
-            cut.insert((other.to_owned(), one.to_owned()));
-        });
-    }
-
-    fn connector(&self, from: &str) -> Connector {
-        let (ways, from) = (self.clone(), from.to_owned());
-        Arc::new(move |node: &NodeAddress| {
-            let endpoint = Endpoint::from_shared(format!("http://{}", node.address))
-                .map_err(|error| ConnectError { node: node.clone(), detail: error.to_string() })?;
-            let (ways, address) = (ways.clone(), node.address.clone());
-            let way = (from.clone(), node.name.clone());
-            let connect = tower::service_fn(move |_| {
-                let (mut cut, address, way) = (ways.cut.subscribe(), address.clone(), way.clone());
-                async move {
-                    if cut.borrow().contains(&way) {
-                        return Err(std::io::Error::from(std::io::ErrorKind::HostUnreachable));
-                    }
-                    let mut far = TcpStream::connect(&address).await?;
-                    far.set_nodelay(true)?;
-                    let (near, mut middle) = tokio::io::duplex(1 << 16);
-                    tokio::spawn(async move {
-                        tokio::select! {
-                            _ = tokio::io::copy_bidirectional(&mut middle, &mut far) => {}
-                            _ = cut.wait_for(|cut| cut.contains(&way)) => {}
-                        }
-                    });
-                    Ok(TokioIo::new(near))
-                }
-            });
-            Ok(endpoint.connect_timeout(Duration::from_secs(1)).connect_with_connector_lazy(connect))
-        })
-    }
-}
-
 /// Copies a folder with all that is in it.
 pub(crate) fn copy_folder(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
@@ -284,6 +136,7 @@ pub(crate) fn copy_folder(from: &Path, to: &Path) {
 /// Several nodes of one cluster in this process.
 pub(crate) struct Cluster {
     pub(crate) ways: Ways,
+    pub(crate) timing: Timing,
     pub(crate) members: Vec<NodeAddress>,
     pub(crate) folder: tempfile::TempDir,
     pub(crate) nodes: BTreeMap<String, Running>,
@@ -291,9 +144,13 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) async fn start(names: &[&str]) -> Self {
+        Self::start_timed(names, Timing::default()).await
+    }
+
+    pub(crate) async fn start_timed(names: &[&str], timing: Timing) -> Self {
         let members = addresses(names);
         let folder = tempfile::tempdir().unwrap();
-        let mut cluster = Self { ways: Ways::default(), members, folder, nodes: BTreeMap::new() };
+        let mut cluster = Self { ways: Ways::default(), timing, members, folder, nodes: BTreeMap::new() };
         for name in names {
             cluster.launch(name).await;
         }
@@ -308,7 +165,7 @@ impl Cluster {
     }
 
     pub(crate) fn config(&self, name: &str) -> NodeConfig {
-        config(name, &self.members, &self.data_dir(name))
+        NodeConfig { timing: self.timing, ..config(name, &self.members, &self.data_dir(name)) }
     }
 
     pub(crate) async fn launch(&mut self, name: &str) {
@@ -342,19 +199,21 @@ impl Cluster {
 
     /// Proposes payload number `n` until it is certain that it was applied exactly once.
     pub(crate) async fn propose(&self, n: u64) {
+        assert_eq!(self.commit(payload(n)).await, n + 1, "applied once and in order");
+    }
+
+    /// Proposes any payload until a leader takes it, and returns its outcome.
+    pub(crate) async fn commit(&self, payload: Bytes) -> u64 {
         let deadline = tokio::time::Instant::now() + PATIENCE;
         // Bounded by the deadline.
         loop {
             let leader = self.leader().await;
-            match self.nodes[&leader].node.propose(payload(n)).await {
-                Ok(total) => {
-                    assert_eq!(total, n + 1, "applied once and in order");
-                    return;
-                }
+            match self.nodes[&leader].node.propose(payload.clone()).await {
+                Ok(total) => return total,
                 Err(ProposeError::NotLeader { .. }) => tokio::time::sleep(Duration::from_millis(5)).await,
-                Err(error) => panic!("proposal {n}: {error}"),
+                Err(error) => panic!("a proposal fails: {error}"),
             }
-            assert!(tokio::time::Instant::now() < deadline, "proposal {n} is never taken");
+            assert!(tokio::time::Instant::now() < deadline, "a proposal is never taken");
         }
     }
 
