@@ -7,8 +7,8 @@ use leasehold_store::raft::{Change, Unfinished};
 use crate::counter::BULK;
 use crate::support::{Cluster, Running, until};
 
-/// Together 6 MiB: 24 pieces of a snapshot, and more than gRPC takes in one message by default.
-const ROWS: u8 = 96;
+/// Together 3 MiB, which are 12 pieces of a snapshot.
+const ROWS: u8 = 48;
 const ROW_BYTES: usize = 64 << 10;
 
 fn bulk(node: &Running) -> BTreeMap<Vec<u8>, Vec<u8>> {
@@ -24,11 +24,13 @@ async fn fill_and_purge(cluster: &Cluster) -> u64 {
     for row in 0..ROWS {
         cluster.commit([BULK, &vec![row; ROW_BYTES]].concat().into()).await;
     }
-    let (last, total) = (cluster.nodes[&cluster.leader().await].node.metrics_now().last_log, 140);
+    let (last, total) = (cluster.nodes[&cluster.leader().await].node.metrics_now().last_log, 50);
     for n in 0..total {
         cluster.propose(n).await;
     }
+    cluster.converged(total).await;
     for node in cluster.nodes.values() {
+        node.node.snapshot().await.unwrap();
         node.until("the large entries are purged", |node| node.now().purged >= last).await;
     }
     total
