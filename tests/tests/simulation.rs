@@ -9,6 +9,8 @@ use leasehold_tests::sim::{Counts, Flavour, Plan, Sabotage, run, run_all};
 const SEEDS: u64 = 420;
 /// If at least this many seeds run, every service of a link must have been used.
 const SEEDS_SHOW_ALL: u64 = 100;
+/// The default number of seeds in which operators end leases: two of each kind of network.
+const QUARANTINE_SEEDS: u64 = 30;
 /// Within this many seeds, a sabotage must be found.
 const SABOTAGE_SEEDS: u64 = 40;
 
@@ -16,22 +18,45 @@ fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|text| text.parse().expect("a number of seeds or a seed"))
 }
 
-#[test]
-fn no_address_has_two_owners_whatever_breaks() {
+/// Runs `seeds` seeds, or those that the environment asks for. Returns their number and what they covered.
+fn all_pass(name: &str, seeds: u64, plan: impl Fn(u64) -> Plan + Sync) -> (u64, Counts) {
     let (first, count) = match number("LEASEHOLD_SIM_SEED") {
         Some(seed) => (seed, 1),
-        None => (0, number("LEASEHOLD_SIM_SEEDS").unwrap_or(SEEDS)),
+        None => (0, number("LEASEHOLD_SIM_SEEDS").unwrap_or(seeds)),
     };
-    let (total, failures) = run_all(first, Plan::draw, |seed| seed < first + count);
-    println!("simulation: {total}");
+    let (total, failures) = run_all(first, plan, |seed| seed < first + count);
+    println!("{name}: {total}");
     for failure in &failures {
         println!("seed {} at {:?}: {}", failure.seed, failure.at, failure.violation);
     }
     if let Some(failure) = failures.first() {
         panic!("{failure}");
     }
-    if count >= SEEDS_SHOW_ALL {
-        what_links_offer_was_used(&total.counts);
+    (count, total.counts)
+}
+
+#[test]
+fn no_address_has_two_owners_whatever_breaks() {
+    let (seeds, counts) = all_pass("simulation", SEEDS, Plan::draw);
+    if seeds >= SEEDS_SHOW_ALL {
+        what_links_offer_was_used(&counts);
+    }
+}
+
+#[test]
+fn no_address_has_two_owners_when_operators_end_leases_and_order_quarantines() {
+    let (seeds, counts) =
+        all_pass("quarantines", QUARANTINE_SEEDS, |seed| Plan::draw(seed).with_quarantines());
+    if seeds >= QUARANTINE_SEEDS {
+        all_were_seen(&[
+            ("leases ended", counts.leases_ended),
+            ("quarantines", counts.quarantines),
+            ("quarantines served", counts.quarantines_served),
+            ("quarantines lifted", counts.quarantines_lifted),
+            ("orders refused", counts.lease_orders_refused),
+            ("withdrawn by order", counts.withdrawn_by_order),
+            ("reused after an order", counts.reused_after_an_order),
+        ]);
     }
 }
 
@@ -79,6 +104,10 @@ fn what_links_offer_was_used(counts: &Counts) {
         ("imported fixed", counts.imported_fixed),
         ("imports refused", counts.imports_refused),
     ];
+    all_were_seen(&figures);
+}
+
+fn all_were_seen(figures: &[(&str, u64)]) {
     let missing: Vec<&str> = figures.iter().filter(|(_, count)| *count == 0).map(|(name, _)| *name).collect();
     assert!(missing.is_empty(), "nothing was seen of: {missing:?}");
 }

@@ -273,6 +273,7 @@ impl World {
             None => {
                 association.leases.push((prefix, until));
                 self.counts.leases += 1;
+                self.note_new_holder(number, prefix);
                 if self.held_before.insert(prefix, identity).is_some_and(|other| other != identity) {
                     self.counts.addresses_reused += 1;
                 }

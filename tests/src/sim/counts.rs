@@ -111,6 +111,20 @@ counts! {
     declarations_refused,
     /// Frontends drained, or told to serve again.
     drains,
+    /// Leases that operators ended.
+    leases_ended,
+    /// Quarantines that operators ordered.
+    quarantines,
+    /// Those that lasted until their end.
+    quarantines_served,
+    /// Quarantines that operators lifted, also those after a Decline.
+    quarantines_lifted,
+    /// Such orders that the store refused.
+    lease_orders_refused,
+    /// Leases that a client was told to stop using because of such an order.
+    withdrawn_by_order,
+    /// Addresses that went to another client after such an order.
+    reused_after_an_order,
     /// Restored clusters whose frontends ended the wait early.
     waits_ended_early,
     /// Steps that the store took by itself under `[auto]`.

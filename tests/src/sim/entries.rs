@@ -89,6 +89,7 @@ impl World {
                 session.updates.iter().for_each(|u| self.note_acknowledged(u));
             }
         }
+        self.judge_quarantines();
         for event in &applied.events {
             match &event.event {
                 StoreEvent::Registration(word) => {

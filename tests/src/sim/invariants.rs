@@ -205,7 +205,7 @@ impl World {
     }
 
     /// Stability: a client that renews valid leases is not told to stop using them, except for addresses that it once
-    /// declined, and where a reservation explains it.
+    /// declined, and where a reservation or an operator's order explains it.
     pub(super) fn judge_withdrawn(
         &mut self,
         slot: usize,
@@ -220,6 +220,10 @@ impl World {
             let declined = self.clients[client].declined.contains(prefix);
             let Some(by) = self.oracle.promiser(self.now, holder, *prefix) else { continue };
             let overridden = self.is_overridden(slot) || self.operator.overridden.contains(&by);
+            if self.is_taken_from(client, *prefix) {
+                self.counts.withdrawn_by_order += 1;
+                continue;
+            }
             if declined
                 || overridden
                 || self.is_given_up(*prefix)

@@ -32,6 +32,7 @@ mod operator;
 mod oracle;
 mod orders;
 mod plan;
+mod quarantines;
 mod reconfigured;
 mod registered;
 mod registering;

@@ -136,6 +136,7 @@ impl World {
         }
         let drained: Vec<FrontendId> = self.store.reference.draining().cloned().collect();
         drained.into_iter().for_each(|frontend| self.ask(Command::Drain { frontend, on: false }));
+        self.lift_quarantines();
     }
 
     /// Notes the result of an operator's command.
@@ -175,6 +176,7 @@ impl World {
             (Command::ImportLeases(import), Outcome::Imported(results)) => {
                 self.note_imported(results, import)
             }
+            (Command::Quarantine(order), Outcome::Quarantined(done)) => self.note_quarantine(order, *done),
             (Command::Drain { .. }, Outcome::Drained { changed: true }) => self.counts.drains += 1,
             (Command::Respread, Outcome::Respread(Some(_))) => self.counts.auto_steps += 1,
             _ => {}

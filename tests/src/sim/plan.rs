@@ -98,6 +98,11 @@ pub(super) enum Step {
     Host(HostEdit),
     /// An operator imports the old server's leases once more.
     ImportAgain,
+    /// An operator ends a lease, or orders or lifts a quarantine.
+    Quarantine {
+        /// From this the order is drawn.
+        seed: u64,
+    },
     /// An operator gives all pools this autonomy.
     Autonomy {
         /// In seconds.

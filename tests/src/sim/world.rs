@@ -17,6 +17,7 @@ use super::operator::Operators;
 use super::oracle::Oracle;
 use super::orders::Orders;
 use super::plan::{Plan, Step};
+use super::quarantines::Quarantines;
 use super::reconfigured::GivenKeys;
 use super::registering::OwnAddresses;
 use super::report::{Failure, Kind, Report};
@@ -149,6 +150,7 @@ pub(super) struct World {
     pub(super) oracle: Oracle,
     pub(super) operator: Operators,
     pub(super) hosts: Hosts,
+    pub(super) quarantines: Quarantines,
     pub(super) old_leases: Vec<OldLease>,
     pub(super) orders: Orders,
     pub(super) given_keys: GivenKeys,
@@ -229,6 +231,7 @@ impl World {
             oracle: Oracle::default(),
             operator: Operators::new(&plan),
             hosts: Hosts::default(),
+            quarantines: Quarantines::default(),
             old_leases: Vec::new(),
             orders: Orders::default(),
             given_keys: GivenKeys::default(),
@@ -355,6 +358,7 @@ impl World {
             Step::Clients(act) => self.all_clients(act),
             Step::Host(edit) => self.edit_hosts(edit),
             Step::ImportAgain => self.import_again(),
+            Step::Quarantine { seed } => self.order_quarantine(seed),
             Step::Autonomy { secs } => self.set_autonomy(secs),
         }
     }
