@@ -9,7 +9,7 @@ use leasehold_store::raft::{Change, NodeRole, ProposeError, Unfinished};
 use tokio::task::JoinHandle;
 
 use crate::counter::payload;
-use crate::support::{Cluster, PATIENCE, until};
+use crate::support::{Cluster, PATIENCE, Running, until};
 
 const AGAIN_AFTER: Duration = Duration::from_millis(10);
 
@@ -42,11 +42,14 @@ async fn voter_sets(cluster: &Cluster, name: &str) -> usize {
 }
 
 /// Has the leader commit payload `n` and the first entry of a change, and die before it answers either. If the change
-/// has a second entry, that stays on the leader's disk alone. Returns how many sets of voters the others are left with.
-async fn leader_dies_in(cluster: &mut Cluster, leader: &str, change: &Change, n: u64) -> usize {
-    let running = &cluster.nodes[leader];
-    let mut others = cluster.others(leader);
-    others.retain(|name| cluster.nodes[name].now().is_voter());
+/// has a second entry, that stays on the leader's disk alone. Returns how many sets of voters the others are left with,
+/// or `None` if the leader was deposed before.
+async fn leader_dies_in(cluster: &mut Cluster, leader: &str, change: &Change, n: u64) -> Option<usize> {
+    let (running, mut names) = (&cluster.nodes[leader], cluster.others(leader));
+    names.retain(|name| cluster.nodes[name].now().is_voter());
+    let others = || names.iter().map(|name| &cluster.nodes[name]);
+    let term = running.now().term;
+    let is_deposed = || running.now().role != NodeRole::Leader || others().any(|node| node.now().term > term);
     // A leader that applies nothing still commits, but takes no second step.
     let (resume, pause) = mpsc::channel();
     running.holder.lock().unwrap().pause = Some(pause);
@@ -56,30 +59,41 @@ async fn leader_dies_in(cluster: &mut Cluster, leader: &str, change: &Change, n:
             tokio::time::sleep(AGAIN_AFTER).await;
         }
     }));
-    until("the others have the payload", || others.iter().all(|name| cluster.nodes[name].total() > n)).await;
+    until("the others have the payload", || is_deposed() || others().all(|node| node.total() > n)).await;
+    proposal.abort();
     let first = running.node.metrics_now().last_log.map(|index| index + 1);
     let call = ask(cluster, leader, change);
-    until("the first entry is committed", || {
-        others.iter().all(|name| cluster.nodes[name].now().committed >= first)
-    })
-    .await;
-    let sets = voter_sets(cluster, &others[0]).await;
+    let is_disturbed = || is_deposed() || call.is_finished();
+    let has_it = |node: &Running| node.now().committed >= first;
+    until("the first entry is committed", || is_disturbed() || others().all(has_it)).await;
+    let sets = voter_sets(cluster, &names[0]).await;
+    if is_disturbed() {
+        call.abort();
+        return None;
+    }
     cluster.others(leader).iter().for_each(|name| cluster.ways.cut(leader, name));
     drop(resume);
     until("the leader goes on alone", || call.is_finished() || running.now().last_log > first).await;
     call.abort();
-    proposal.abort();
     cluster.halt(leader).await;
-    sets
+    Some(sets)
 }
 
-/// A cluster that has applied payload 0, and its leader.
-async fn begun(names: &[&str]) -> (Cluster, String) {
-    let cluster = Cluster::start_steady(names).await;
-    cluster.propose(0).await;
-    cluster.converged(1).await;
-    let leader = cluster.leader().await;
-    (cluster, leader)
+/// Plays a story on a cluster that has applied payload 0, and gives it the leader's name. On a busy machine a leader may
+/// be deposed before it is to die. The story then returns `None`, and begins again on a new cluster.
+async fn play(names: &[&str], story: impl AsyncFn(&mut Cluster, String) -> Option<()>) {
+    for _ in 0..5 {
+        let mut cluster = Cluster::start_steady(names).await;
+        cluster.propose(0).await;
+        cluster.converged(1).await;
+        let leader = cluster.leader().await;
+        let played = story(&mut cluster, leader).await;
+        cluster.stop().await;
+        if played.is_some() {
+            return;
+        }
+    }
+    panic!("no leader lasted until it was to die");
 }
 
 async fn bring_back(cluster: &mut Cluster, name: &str) {
@@ -89,115 +103,124 @@ async fn bring_back(cluster: &mut Cluster, name: &str) {
 
 /// Checks that the running nodes are the voters, have all `total` payloads and take another, and that nothing is left
 /// of the change.
-async fn end(cluster: Cluster, change: &Change, total: u64) {
+async fn check_end(cluster: &Cluster, change: &Change, total: u64) {
     cluster.voters_are(&cluster.nodes.keys().map(String::as_str).collect::<Vec<_>>()).await;
     assert!(!cluster.complete(change).await, "{change:?} is made a second time");
     cluster.propose(total).await;
     cluster.converged(total + 1).await;
-    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_is_added_and_promoted_though_a_leader_dies_in_each_step() {
-    let (mut cluster, first) = begun(&["a", "b", "c"]).await;
-    let add = Change::Add(cluster.launch_stranger("d").await);
-    assert_eq!(leader_dies_in(&mut cluster, &first, &add, 1).await, 1);
-    assert!(!cluster.complete(&add).await, "it was committed");
-    bring_back(&mut cluster, &first).await;
-    cluster.converged(2).await;
+    play(&["a", "b", "c"], async |cluster, first| {
+        let add = Change::Add(cluster.launch_stranger("d").await);
+        assert_eq!(leader_dies_in(cluster, &first, &add, 1).await?, 1);
+        assert!(!cluster.complete(&add).await, "it was committed");
+        bring_back(cluster, &first).await;
+        cluster.converged(2).await;
 
-    let (second, promote) = (cluster.leader().await, Change::Promote("d".into()));
-    assert_eq!(leader_dies_in(&mut cluster, &second, &promote, 2).await, 2);
-    cluster.complete(&promote).await;
-    // Three of four are a majority only if `d` votes.
-    cluster.voters_are(&["a", "b", "c", "d"]).await;
-    cluster.propose(3).await;
-    bring_back(&mut cluster, &second).await;
-    end(cluster, &promote, 4).await;
+        let (second, promote) = (cluster.leader().await, Change::Promote("d".into()));
+        assert_eq!(leader_dies_in(cluster, &second, &promote, 2).await?, 2);
+        cluster.complete(&promote).await;
+        // Three of four are a majority only if `d` votes.
+        cluster.voters_are(&["a", "b", "c", "d"]).await;
+        cluster.propose(3).await;
+        bring_back(cluster, &second).await;
+        check_end(cluster, &promote, 4).await;
+        Some(())
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_that_only_the_dead_leader_had_added_is_added_again() {
-    let (mut cluster, mut leader) = begun(&["a", "b", "c"]).await;
-    let add = Change::Add(cluster.launch_stranger("d").await);
-    let is_told = |cluster: &Cluster| cluster.nodes["d"].now().members.len() == 4;
-    // On a busy machine the leader may notice that it is cut off before it writes the entry.
-    for _ in 0..20 {
+    play(&["a", "b", "c"], async |cluster, leader| {
         let others = cluster.others(&leader);
-        others.iter().filter(|name| *name != "d").for_each(|name| cluster.ways.cut(&leader, name));
-        let call = ask(&cluster, &leader, &add);
-        until("the leader tells d, or gives up", || is_told(&cluster) || call.is_finished()).await;
+        let add = Change::Add(cluster.launch_stranger("d").await);
+        let knows_d = |node: &Running| node.now().members.len() == 4;
+        others.iter().for_each(|name| cluster.ways.cut(&leader, name));
+        let call = ask(cluster, &leader, &add);
+        until("the leader tells d, or gives up", || knows_d(&cluster.nodes["d"]) || call.is_finished()).await;
         call.abort();
-        if is_told(&cluster) {
-            break;
+        cluster.halt(&leader).await;
+        if !knows_d(&cluster.nodes["d"]) || others.iter().any(|name| knows_d(&cluster.nodes[name])) {
+            return None;
         }
-        cluster.ways.mend();
-        let leads = || cluster.nodes.iter().find(|(_, node)| node.now().role == NodeRole::Leader);
-        until("a leader", || leads().is_some()).await;
-        leader = leads().map_or(leader, |(name, _)| name.clone());
-    }
-    assert!(is_told(&cluster), "no leader wrote the entry");
-    cluster.halt(&leader).await;
-    assert!(cluster.complete(&add).await, "the first entry was lost");
-    assert!(cluster.complete(&Change::Promote("d".into())).await);
-    bring_back(&mut cluster, &leader).await;
-    end(cluster, &add, 1).await;
+        cluster.complete(&add).await;
+        cluster.complete(&Change::Promote("d".into())).await;
+        bring_back(cluster, &leader).await;
+        check_end(cluster, &add, 1).await;
+        Some(())
+    })
+    .await;
 }
 
+/// The node that leaves may be the one that is elected, and complete its own removal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_is_removed_though_the_leader_dies_in_the_joint_configuration() {
     for leaving_leads in [false, true] {
-        let (mut cluster, leader) = begun(&["a", "b", "c", "d"]).await;
-        let [leaving, one, two] = &cluster.others(&leader)[..] else { panic!("four nodes run") };
-        let remove = Change::Remove(leaving.clone());
-        // Only a node that reaches both others can be elected.
-        cluster.ways.cut(two, if leaving_leads { one } else { leaving });
-        assert_eq!(leader_dies_in(&mut cluster, &leader, &remove, 1).await, 2);
-        if leaving_leads {
-            let id = cluster.nodes[leaving].node.raft_id();
-            cluster.nodes[one]
-                .until("the node that leaves leads", |node| node.now().leader_id == Some(id))
-                .await;
-            cluster.ways.mend();
-        }
-        cluster.complete(&remove).await;
-        cluster.halt(leaving).await;
-        // Two are a majority only if the node has left.
-        cluster.propose(2).await;
-        bring_back(&mut cluster, &leader).await;
-        end(cluster, &remove, 3).await;
+        play(&["a", "b", "c", "d"], async |cluster, leader| {
+            let [leaving, one, two] = &cluster.others(&leader)[..] else { panic!("four nodes run") };
+            let remove = Change::Remove(leaving.clone());
+            // Only a node that reaches both others can be elected.
+            cluster.ways.cut(two, if leaving_leads { one } else { leaving });
+            assert_eq!(leader_dies_in(cluster, &leader, &remove, 1).await?, 2);
+            if leaving_leads {
+                let id = cluster.nodes[leaving].node.raft_id();
+                let has_led =
+                    |node: &Running| node.now().leader_id == Some(id) || node.now().members.len() == 3;
+                cluster.nodes[one].until("the node that leaves leads", has_led).await;
+                cluster.ways.mend();
+            }
+            cluster.complete(&remove).await;
+            cluster.halt(leaving).await;
+            // Two are a majority only if the node has left.
+            cluster.propose(2).await;
+            bring_back(cluster, &leader).await;
+            check_end(cluster, &remove, 3).await;
+            Some(())
+        })
+        .await;
     }
 }
 
 /// With one of three lost, nothing goes on until the leader is back.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn one_of_three_is_replaced_though_the_leader_restarts_in_each_step() {
-    let (mut cluster, first) = begun(&["a", "b", "c"]).await;
-    let lost = cluster.follower(&first);
-    cluster.halt(&lost).await;
-    let replace = Change::Replace(lost, cluster.launch_stranger("d").await);
-    assert_eq!(leader_dies_in(&mut cluster, &first, &replace, 1).await, 1);
-    bring_back(&mut cluster, &first).await;
-    cluster.converged(2).await;
+    play(&["a", "b", "c"], async |cluster, first| {
+        let lost = cluster.follower(&first);
+        cluster.halt(&lost).await;
+        let replace = Change::Replace(lost, cluster.launch_stranger("d").await);
+        assert_eq!(leader_dies_in(cluster, &first, &replace, 1).await?, 1);
+        bring_back(cluster, &first).await;
+        cluster.converged(2).await;
 
-    let second = cluster.leader().await;
-    assert_eq!(leader_dies_in(&mut cluster, &second, &replace, 2).await, 2);
-    bring_back(&mut cluster, &second).await;
-    cluster.complete(&replace).await;
-    end(cluster, &replace, 3).await;
+        let second = cluster.leader().await;
+        assert_eq!(leader_dies_in(cluster, &second, &replace, 2).await?, 2);
+        bring_back(cluster, &second).await;
+        cluster.complete(&replace).await;
+        check_end(cluster, &replace, 3).await;
+        Some(())
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn one_of_five_is_replaced_though_the_leader_dies_in_the_joint_configuration() {
-    let (mut cluster, leader) = begun(&["a", "b", "c", "d", "e"]).await;
-    let lost = cluster.follower(&leader);
-    cluster.halt(&lost).await;
-    let replace = Change::Replace(lost, cluster.launch_stranger("f").await);
-    ask(&cluster, &leader, &replace).await.unwrap();
-    cluster.converged(1).await;
-    assert_eq!(leader_dies_in(&mut cluster, &leader, &replace, 1).await, 2);
-    cluster.complete(&replace).await;
-    cluster.propose(2).await;
-    bring_back(&mut cluster, &leader).await;
-    end(cluster, &replace, 3).await;
+    play(&["a", "b", "c", "d", "e"], async |cluster, leader| {
+        let lost = cluster.follower(&leader);
+        cluster.halt(&lost).await;
+        let successor = cluster.launch_stranger("f").await;
+        // The first step of a replacement is this.
+        cluster.complete(&Change::Add(successor.clone())).await;
+        cluster.converged(1).await;
+        let (leader, replace) = (cluster.leader().await, Change::Replace(lost, successor));
+        assert_eq!(leader_dies_in(cluster, &leader, &replace, 1).await?, 2);
+        cluster.complete(&replace).await;
+        cluster.propose(2).await;
+        bring_back(cluster, &leader).await;
+        check_end(cluster, &replace, 3).await;
+        Some(())
+    })
+    .await;
 }

@@ -19,8 +19,8 @@ type Way = (String, String);
 #[derive(Clone, Default)]
 pub(crate) struct Ways {
     cut: Arc<watch::Sender<BTreeSet<Way>>>,
-    /// How many bytes a connection takes to the called node before it breaks.
-    limits: Arc<Mutex<BTreeMap<Way, u64>>>,
+    /// How many bytes a connection takes before it breaks, by the name of the called node.
+    limits: Arc<Mutex<BTreeMap<String, u64>>>,
     /// How many connections broke at their limit.
     exhausted: Arc<AtomicU64>,
 }
@@ -39,9 +39,9 @@ impl Ways {
         self.cut.send_modify(BTreeSet::clear);
     }
 
-    /// Each new connection from one node to another breaks after this many bytes.
-    pub(crate) fn limit(&self, from: &str, to: &str, bytes: u64) {
-        self.limits.lock().unwrap().insert((from.to_owned(), to.to_owned()), bytes);
+    /// Each new connection to this node breaks after this many bytes.
+    pub(crate) fn limit(&self, to: &str, bytes: u64) {
+        self.limits.lock().unwrap().insert(to.to_owned(), bytes);
     }
 
     pub(crate) fn exhausted(&self) -> u64 {
@@ -57,7 +57,7 @@ impl Ways {
             let way = (from.clone(), node.name.clone());
             let connect = tower::service_fn(move |_| {
                 let (mut cut, address, way) = (ways.cut.subscribe(), address.clone(), way.clone());
-                let limit = ways.limits.lock().unwrap().get(&way).copied().unwrap_or(u64::MAX);
+                let limit = ways.limits.lock().unwrap().get(&way.1).copied().unwrap_or(u64::MAX);
                 let exhausted = Arc::clone(&ways.exhausted);
                 async move {
                     if cut.borrow().contains(&way) {
