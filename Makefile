@@ -29,13 +29,14 @@ WHOLE := nextest run --release --locked --workspace $(QUICKER) $(addprefix --tes
 # The rules can be switched off only in a build of its own, never in the program: tests/Cargo.toml says why. All members are
 # named, so that dependencies have the features that they have everywhere.
 SWITCHES := --locked --workspace --no-default-features --features leasehold-tests/sabotage --test sabotage
+SABOTAGE := nextest run --release $(SWITCHES) $(QUICKER) --profile sabotage
 PAGE := cluster/console
 PAGE_PACKAGES := $(PAGE)/node_modules/.package-lock.json
 # A folder for pictures of the console, as docs/images.
 PICTURES ?=
 BUILDING := build test unit whole browser manual alerts sabotage soak nemesis moving neighbours administering fuzz lint bench dist-program
 
-.PHONY: help demo console deb tarball package-test clean tools report $(BUILDING)
+.PHONY: help demo console deb tarball package-test clean tools report later-builds $(BUILDING)
 help:
 	@echo "make demo    a cluster on loopback: leases, failures, a verdict (DEMO_ARGS=--keep leaves it running)"
 	@echo "make test    everything that CI runs"
@@ -96,7 +97,7 @@ $(BUILDING):
 	@LEASEHOLD_ALONE=yes flock -o "$(CARGO_TARGET_DIR)/lock" $(MAKE) --no-print-directory $@
 else
 $(shell [ "$$(cat "$(CARGO_TARGET_DIR)/clone" 2>&1)" = "$(CURDIR)" ] || { \
-	find . \( -name .git -o -path ./target \) -prune -o -type f -exec touch -c {} +; \
+	find . \( -name .git -o -name node_modules -o -path ./target \) -prune -o -type f -exec touch -c {} +; \
 	echo "$(CURDIR)" >"$(CARGO_TARGET_DIR)/clone"; })
 
 build:
@@ -114,7 +115,7 @@ test:
 	@scripts/setup.sh test
 	@scripts/rocksdb.sh
 	@rm -rf "$(CARGO_TARGET_DIR)/test-tables" target/nextest
-	@$(MAKE) --no-print-directory --keep-going lint unit whole browser manual sabotage fuzz report FUZZ_SECS=20
+	@$(MAKE) --no-print-directory --keep-going lint unit whole browser manual sabotage fuzz report FUZZ_SECS=20 MEANWHILE=later-builds
 
 tools:
 	@scripts/tool.sh cargo-nextest 0.9.143
@@ -138,7 +139,12 @@ unit: tools
 whole: tools
 	cargo $(WHOLE) --no-run
 	@scripts/released-program.sh || true
-	cargo $(WHOLE)
+	$(if $(MEANWHILE),chrt --idle 0 $(MAKE) $(MEANWHILE) >/dev/null 2>&1 &) cargo $(WHOLE); ended=$$?; wait; exit $$ended
+
+# Gets only the time that the tests of the whole leave. If it fails, the targets that need it say why.
+later-builds:
+	scripts/fuzz.sh build
+	cargo $(SABOTAGE) --no-run
 
 # These two take the program that `whole` or `build` has left.
 browser: $(PAGE_PACKAGES)
@@ -155,7 +161,7 @@ alerts: build
 	scripts/fire-alerts.sh "$(LEASEHOLD)"
 
 sabotage: tools
-	cargo nextest run --release $(SWITCHES) $(QUICKER) --profile sabotage
+	cargo $(SABOTAGE)
 
 report:
 	@scripts/test-report.sh

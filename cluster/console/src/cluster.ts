@@ -13,6 +13,7 @@ export interface Relationship {
 export interface Frontend {
   info: { name: string; live: boolean; draining: boolean; links_down: string[]; dirty_leases: number; version: string };
   state: string;
+  is_heard: boolean;
   answers: number | null;
   wait_us: number | null;
   reserve: { pool: string; leases: number; lasts_ms: number | null } | null;
@@ -43,7 +44,7 @@ export interface Pool {
   closed_for_ms: [number | null, number | null] | null;
   leases: Record<string, number>;
   set_aside: number;
-  shares: { frontend: string; granted: number; free: number }[];
+  shares: { frontend: string; free: number }[];
 }
 
 export interface ClusterEvent {

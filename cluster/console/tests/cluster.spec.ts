@@ -48,13 +48,16 @@ test("a click drains a frontend or moves the leadership, and the audit has it", 
   await expect(page.getByRole("dialog")).toContainText("The cluster is site-a");
   await expectUsable(page);
   await page.getByRole("button", { name: "Cancel" }).click();
-  expect(await site.admin("audit", "--filter", "call~DrainFrontend")).toEqual([]);
+  expect(await site.admin("audit", "--filter", "call~DrainFrontend", "--filter", "role=admin")).toEqual([]);
   await act(page, "Drain", "fe-a");
   await expect(box(page, "homes")).toContainText("fe-a is drainedfe-b answers all");
   await act(page, "Let serve", "fe-a");
   await expect(box(page, "homes")).toContainText("NORMALfe-a answers all");
   const drained = { role: "admin", subject: expect.stringContaining("fe-a") };
-  expect(await site.admin("audit", "--filter", "call~DrainFrontend")).toMatchObject([drained, drained]);
+  expect(await site.admin("audit", "--filter", "call~DrainFrontend", "--filter", "role=admin")).toMatchObject([
+    drained,
+    drained,
+  ]);
   const { leader } = await site.admin("status");
   const next = STORES.find((node) => node !== leader) as string;
   await act(page, "Make leader", next);

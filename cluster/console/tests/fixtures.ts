@@ -10,6 +10,7 @@ export const test = base.extend<object, { site: Site; link: string }>({
       const site = new Site();
       try {
         await site.begin();
+        await site.mend();
         const renewing = ["--clients", "300", "--ia", "both", "--renew-interval", "3s", "--rate", "100/s"];
         site.start("load", [...site.load("2001:db8:1::1"), ...renewing, "--seed", "1", "--duration", "30m"]);
         await use(site);

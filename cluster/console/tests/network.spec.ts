@@ -103,6 +103,10 @@ test("a file opens as Windows saves it, and is saved with its comments", async (
   await expect(editor(page)).toContainText("# Büro");
   const [download] = await Promise.all([page.waitForEvent("download"), press(page, "Save as a file")]);
   expect(readFileSync(await download.path(), "utf8")).toBe(text);
+  page.once("dialog", (question) => question.dismiss());
+  await press(page, "Load what is in force");
+  page.once("dialog", (question) => question.accept());
   await open(page, Buffer.from(NETWORK.replace("guests", "gäste"), "latin1"));
   await expect(page.getByRole("alert")).toContainText("site.toml: line 11 is not UTF-8");
+  await expect(editor(page)).toContainText("# Büro");
 });

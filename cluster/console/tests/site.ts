@@ -2,7 +2,7 @@
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
-import { createServer } from "node:net";
+import { createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -14,7 +14,7 @@ export const STORES = ["store-1", "store-2", "store-3"];
 export const FRONTENDS = ["fe-a", "fe-b"];
 
 /** Below the ports that the kernel hands out, so that none is taken while its node is down. */
-const DNS_PORT = 10_000 + (process.pid % 1500) * 6;
+const DNS_PORT = 10_000 + (process.pid % 1500) * 11;
 
 export const NETWORK = `[options]
 dns_servers = ["2001:db8::53"]
@@ -69,17 +69,24 @@ name = "example.org"
 servers = ["[::1]:${DNS_PORT}"]
 `;
 
+/** Answers every update with NOERROR. The store keeps the names of clients only where it sends updates. */
+function startDns(): Server {
+  const answer = (update: Buffer) => Buffer.from([0, 12, ...update.subarray(2, 4), 0xa8, ...Array(9).fill(0)]);
+  const server = createServer((socket) =>
+    socket.on("error", () => {}).on("data", (update) => socket.write(answer(update))),
+  );
+  return server.listen(DNS_PORT, "::1");
+}
+
 export class Site {
   readonly folder = mkdtempSync(join(tmpdir(), "leasehold-console-"));
   private readonly running = new Map<string, ChildProcess>();
-  /** Takes every update. The store keeps the names of clients only where it sends updates. */
-  private readonly dns = createServer((socket) => {
-    socket
-      .on("error", () => {})
-      .on("data", (update) => socket.write(Buffer.from([0, 12, ...update.subarray(2, 4), 0xa8, ...Array(9).fill(0)])));
-  }).listen(DNS_PORT, "::1");
+  private dns?: Server;
 
-  port = (node: string) => DNS_PORT + 1 + [...STORES, ...FRONTENDS].indexOf(node);
+  /** Sites of different numbers, 0 or 1, can run side by side. */
+  constructor(private readonly number = 0) {}
+
+  port = (node: string) => DNS_PORT + 1 + this.number * 5 + [...STORES, ...FRONTENDS].indexOf(node);
 
   async run(...line: string[]): Promise<string> {
     return (await promisify(execFile)(PROGRAM, line, { cwd: this.folder })).stdout;
@@ -113,14 +120,20 @@ export class Site {
       await write(name, "frontend", name, `[frontend]\nname = "${name}"\ncluster = "site-a"\n${listen}\n${store}`);
     }
     for (const role of ["admin", "operator", "viewer"]) await write(role, role, role, `[admin]\n${store}`);
-    await this.mend();
+    this.startNodes();
+    await expect(() => this.admin("status")).toPass({ timeout: 60_000 });
+  }
+
+  private startNodes() {
+    for (const name of [...STORES, ...FRONTENDS].filter((name) => !this.running.has(name))) {
+      this.start(name, [STORES.includes(name) ? "store" : "frontend", "-c", `${name}.toml`]);
+    }
   }
 
   /** Starts the nodes that do not run, puts NETWORK in force, and waits until all serve. */
   async mend() {
-    for (const name of [...STORES, ...FRONTENDS].filter((name) => !this.running.has(name))) {
-      this.start(name, [STORES.includes(name) ? "store" : "frontend", "-c", `${name}.toml`]);
-    }
+    this.startNodes();
+    this.dns ??= startDns();
     const file = this.write("network.toml", NETWORK);
     await expect(() => this.admin("network", "apply", file)).toPass({ timeout: 60_000 });
     await expect(async () => {
@@ -161,7 +174,7 @@ export class Site {
 
   async end() {
     await Promise.all([...this.running.keys()].map((name) => this.kill(name)));
-    this.dns.close();
+    this.dns?.close();
     rmSync(this.folder, { recursive: true });
   }
 }

@@ -90,7 +90,7 @@ pub(super) fn after(twin: &mut Twin, live: Option<&ServerMessage<'_>>, ours: Opt
     for prefix in only_ours.filter_map(|lease| leasehold_proto::convert::prefix(lease.prefix.as_ref()?).ok())
     {
         if twin.machine.reservation(prefix).is_none() {
-            twin.apply(Command::EndLease(prefix));
+            twin.apply(Command::FreeLease(prefix));
         }
     }
     import(twin, live);

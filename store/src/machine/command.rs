@@ -265,10 +265,6 @@ impl CommandBatch {
 }
 
 impl Command {
-    /// The former name of [`Command::FreeLease`], which `leasehold shadow` still uses.
-    #[expect(non_upper_case_globals, reason = "it stands for a variant")]
-    pub const EndLease: fn(Prefix) -> Self = Self::FreeLease;
-
     fn from_wire(raw: v1::Command) -> Result<Self, CommandError> {
         use v1::command::Body;
         Ok(match raw.body.ok_or(ConvertError::Missing("command"))? {

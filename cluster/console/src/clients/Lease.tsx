@@ -1,5 +1,6 @@
 import { ActButton } from "../parts/Act";
 import { Facts } from "../parts/Table";
+import { writtenName } from "../pools/fill";
 import { href } from "../route";
 import { colons, span } from "../words";
 
@@ -59,12 +60,14 @@ export function LeaseCard({ lease: { record, path }, onChange }: { lease: Lease;
       </div>
       <Facts
         facts={{
-          Valid: left === null ? "for ever" : left > 0 ? `for ${span(left)}` : `until ${span(left)} ago`,
+          Valid:
+            state === "ACTIVE" &&
+            (left === null ? "for ever" : left > 0 ? `for ${span(left)}` : `until ${span(left)} ago`),
           Quarantine: in_quarantine && (barred === null ? "until an operator ends it" : `for ${span(barred)}`),
           "Last heard": `${span(record.cluster_time_ms - record.client_last_contact_ms)} ago`,
           "Changed by": record.frontend ?? "the store",
           Link: record.link,
-          Pool: record.pool && <a href={href("pools", record.pool)}>{record.pool}</a>,
+          Pool: record.pool && <a href={href("pools", writtenName(record.pool))}>{record.pool}</a>,
           Host: record.host,
           Name: record.fqdn,
           IA: `IA_${record.ia.toUpperCase()} ${record.iaid}`,

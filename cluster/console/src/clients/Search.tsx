@@ -84,7 +84,11 @@ function Results({ text }: { text: string }) {
       <Problem>{error}</Problem>
       <p role="status">
         {answer ? outcome : error ? "No answer for" : "Searching for"} <bdi className="typed">{text}</bdi>.
-        {more && " There are more: type more of it."}
+        {more && " There are more, which are not shown."}
+        {answer &&
+          !trace &&
+          clients.length === 0 &&
+          " The store knows the names of clients only on links with DNS updates."}
       </p>
       {clients.length > 0 && (
         <div className="card">

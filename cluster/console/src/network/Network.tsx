@@ -15,7 +15,24 @@ interface Version {
   note: string | null;
 }
 
-const fetchVersion = (version: number) => call<{ version: number; text: string }>("network", { version });
+const EXAMPLE = `# An example to begin with. docs/network-file.md has all keys.
+[[link]]
+name = "lan"
+prefixes = ["2001:db8:1::/64"]
+
+[[pool]]
+name = "addresses"
+link = "lan"
+addresses = "2001:db8:1::/64"
+
+[auto]
+frontends = ["fe-a", "fe-b"]
+`;
+
+async function fetchVersion(version: number) {
+  const stored = await call<{ version: number; text: string }>("network", { version });
+  return { ...stored, text: stored.text || EXAMPLE };
+}
 
 function save(text: string) {
   const link = document.createElement("a");
@@ -41,6 +58,7 @@ export function Network() {
     setSaid("");
     work().catch((failure) => setError(messageOf(failure)));
   };
+  const mayReplace = () => !isEdited(draft) || confirm("The text in the editor is not applied. Replace it?");
   const setText = (text: string) => setDraft((draft) => draft && { ...draft, text, loaded: {} });
   const typed = (text: string) => setDraft((draft) => draft && { ...draft, text });
   const load = (keepsEdit: boolean) =>
@@ -58,7 +76,7 @@ export function Network() {
     const chosen = target.files?.[0];
     // Otherwise the same file could not be chosen again.
     target.value = "";
-    if (!chosen) return;
+    if (!chosen || !mayReplace()) return;
     attempt(async () => {
       const { text } = await call<{ text: string }>("decode", chosen).catch((failure) => {
         throw new Error(`the file ${chosen.name}: ${messageOf(failure)}`);
@@ -72,7 +90,7 @@ export function Network() {
       setSaid(`The editor has version ${version}. Review and apply it to put it in force again.`);
     });
   const row = ({ version, at, by, note }: Version) => [
-    <button key="load" type="button" className="small" onClick={() => recall(version)}>
+    <button key="load" type="button" className="small" onClick={() => mayReplace() && recall(version)}>
       {`Load ${version}`}
     </button>,
     moment(at),
@@ -93,7 +111,7 @@ export function Network() {
             <button type="button" onClick={() => save(draft.text)}>
               Save as a file
             </button>
-            <button type="button" onClick={() => load(false)}>
+            <button type="button" onClick={() => mayReplace() && load(false)}>
               Load what is in force
             </button>
           </div>
@@ -119,7 +137,7 @@ export function Network() {
         <div className="editing">
           <section className="card" aria-label="Editor">
             <p className="quiet">
-              {draft.base ? `Version ${draft.base}` : "No network is in force"}
+              {draft.base ? `Version ${draft.base}` : "The first network"}
               {isEdited(draft) && ", edited"}. The store keeps no comments, and fills in defaults: open your own file to
               keep its form.
             </p>

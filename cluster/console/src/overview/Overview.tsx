@@ -2,7 +2,8 @@ import { useCluster } from "../cluster";
 import { EventList } from "../Events";
 import { Said } from "../parts/Problem";
 import { Facts } from "../parts/Table";
-import { fullestFirst, PoolRow } from "../pools/Pools";
+import { fullestFirst, wholePools } from "../pools/fill";
+import { PoolRow } from "../pools/Pools";
 import { href } from "../route";
 import { count, sentence } from "../words";
 import { Curves } from "./Curves";
@@ -14,10 +15,10 @@ const EVENTS_SHOWN = 8;
 export function Overview() {
   const { status, problem, certificate_warning, frontends, nodes, pools, events } = useCluster();
   const own = certificate_warning ? [`your certificate: ${certificate_warning}`] : [];
-  const warnings = [...new Set([...status.warnings, ...own])];
+  const warnings = [...new Set([...(problem ? [] : status.warnings), ...own])];
   const rates = frontends.flatMap(({ answers }) => answers ?? []);
   const of = (good: unknown[], all: unknown[]) => (problem ? "?" : `${good.length} of ${all.length}`);
-  const [heard, reached] = [frontends.filter(({ info }) => info.live), nodes.filter((node) => node.reachable)];
+  const [heard, reached] = [frontends.filter(({ is_heard }) => is_heard), nodes.filter((node) => node.reachable)];
   return (
     <>
       <h1>Overview</h1>
@@ -50,7 +51,7 @@ export function Overview() {
       <div className="halves">
         <section className="card" aria-labelledby="fullest">
           <h2 id="fullest">Fullest pools</h2>
-          {fullestFirst(pools)
+          {fullestFirst(wholePools(pools))
             .slice(0, POOLS_SHOWN)
             .map((pool) => (
               <a key={pool.id} className="pool" href={href("pools", pool.pool)}>

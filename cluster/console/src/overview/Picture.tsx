@@ -4,7 +4,7 @@ import { type Frontend, type StoreNode, useCluster } from "../cluster";
 import { ActButton } from "../parts/Act";
 import { useFirst } from "../parts/Table";
 import { count, counted, span, wait } from "../words";
-import { dutiesOf } from "./duties";
+import { dutiesOf, servedAloneBy } from "./duties";
 import { type Line, Lines } from "./Lines";
 
 const LINKS_SHOWN = 5;
@@ -20,8 +20,8 @@ export function Picture() {
   });
   const leader = problem ? undefined : nodes.find((node) => node.role === "leader");
   const lines: Line[] = [
-    ...frontends.map(({ info }): Line => {
-      const kind = info.live ? "heard" : info.draining ? "stands-by" : "broken";
+    ...frontends.map(({ info, is_heard }): Line => {
+      const kind = is_heard ? "heard" : "broken";
       return { from: `node ${leader?.name}`, to: `frontend ${info.name}`, kind };
     }),
     ...pairs.flatMap(({ name, duties }) =>
@@ -30,7 +30,7 @@ export function Picture() {
   ];
   return (
     <section className="card picture" aria-label="The cluster">
-      <Lines lines={lines} />
+      {!problem && <Lines lines={lines} />}
       <Column title="Store">
         {nodes.map((node) => (
           <NodeBox key={node.raft_id} node={node} />
@@ -123,20 +123,23 @@ function NodeBox({ node: { name, address, role, reachable } }: { node: StoreNode
   );
 }
 
-function FrontendBox({ frontend: { info, state, answers, wait_us, reserve } }: { frontend: Frontend }) {
-  if (useCluster().problem) {
+function FrontendBox({ frontend: { info, state, is_heard, answers, wait_us, reserve } }: { frontend: Frontend }) {
+  const cluster = useCluster();
+  if (cluster.problem) {
     return (
       <Box kind="frontend" name={info.name} state="not known" tone="">
         <p className="quiet">Only the leader hears it.</p>
       </Box>
     );
   }
+  const alone = servedAloneBy(info.name, cluster);
+  const risk = alone.length > 0 ? ` No partner serves ${alone.join(", ")}: new clients there will get no answer.` : "";
   const effect = info.draining
     ? "It gets ranges again, and answers its clients."
-    : "It gives its ranges back, and leaves its clients to its partners until you let it serve again. Where no partner serves, nobody answers.";
+    : `It gives its ranges back, and leaves its clients to its partners until you let it serve again.${risk}`;
   const request = { act: "drain", frontend: info.name, on: !info.draining };
   const act = <ActButton verb={info.draining ? "Let serve" : "Drain"} subject={info.name} {...{ effect, request }} />;
-  const tone = state === "live" ? "good" : info.live || info.draining ? "warn" : "bad";
+  const tone = state === "live" ? "good" : is_heard || state === "stopped" ? "warn" : "bad";
   return (
     <Box kind="frontend" name={info.name} state={state} tone={tone} act={act}>
       {answers !== null && (

@@ -9,6 +9,17 @@ export interface Duty {
 
 const serves = (frontend?: Frontend) => frontend?.info.live && !frontend.info.draining;
 
+/** The relationships of a frontend in which no other one serves. */
+export function servedAloneBy(name: string, { frontends, status }: Cluster): string[] {
+  const others = frontends.filter((other) => other.info.name !== name && serves(other)).map(({ info }) => info.name);
+  return status.relationships
+    .filter(
+      ({ primary, secondary }) =>
+        (primary === name || secondary === name) && !others.some((other) => other === primary || other === secondary),
+    )
+    .map((pair) => pair.name);
+}
+
 /** `links` are those of the relationship's pools. */
 export function dutiesOf(pair: Relationship, links: string[], { frontends, divisions, problem }: Cluster): Duty[] {
   const names = pair.secondary ? [pair.primary, pair.secondary] : [pair.primary];

@@ -2,7 +2,8 @@
 import { createContext, type ReactNode, type SubmitEvent, useContext, useEffect, useRef, useState } from "react";
 import { call, messageOf } from "../api";
 import { useCluster, useRights } from "../cluster";
-import { Problem } from "./Problem";
+import { sentence } from "../words";
+import { Problem, Said } from "./Problem";
 
 interface Act {
   verb: string;
@@ -29,16 +30,21 @@ export function ActButton(act: Act) {
 /** Holds the question apart from its button, so that what is asked stays the same while the cluster changes. */
 export function Acts({ children }: { children: ReactNode }) {
   const [act, setAct] = useState<Act>();
-  const [said, setSaid] = useState("");
+  const [said, setSaid] = useState<string[]>([]);
+  useEffect(() => {
+    const dismiss = () => setSaid([]);
+    addEventListener("hashchange", dismiss);
+    return () => removeEventListener("hashchange", dismiss);
+  }, []);
   return (
     <Ask value={setAct}>
       {children}
       {act && <Question act={act} onDone={setSaid} onClose={() => setAct(undefined)} />}
       <div role="status" className="toast">
-        {said && (
-          <p className="note good">
-            {said}{" "}
-            <button type="button" className="small" onClick={() => setSaid("")}>
+        {said.length > 0 && (
+          <p className={`note ${said.length > 1 ? "warn" : "good"}`}>
+            <Said>{said.map(sentence).join("\n")}</Said>{" "}
+            <button type="button" className="small" onClick={() => setSaid([])}>
               Dismiss
             </button>
           </p>
@@ -48,7 +54,7 @@ export function Acts({ children }: { children: ReactNode }) {
   );
 }
 
-function Question({ act, onDone, onClose }: { act: Act; onDone: (said: string) => void; onClose: () => void }) {
+function Question({ act, onDone, onClose }: { act: Act; onDone: (said: string[]) => void; onClose: () => void }) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [error, setError] = useState<string>();
   const [isBusy, setBusy] = useState(false);
@@ -60,7 +66,7 @@ function Question({ act, onDone, onClose }: { act: Act; onDone: (said: string) =
     try {
       const request = { ...act.request, ...Object.fromEntries(new FormData(event.currentTarget)) };
       const { warnings } = await call<{ warnings: string[] }>("act", request);
-      onDone([`${act.verb}: ${act.subject}. Done.`, ...warnings].join(" "));
+      onDone([`${act.verb}: ${act.subject}. Done.`, ...warnings]);
       act.onDone?.();
       dialog.current?.close();
     } catch (failure) {

@@ -1,26 +1,12 @@
 import { useState } from "react";
-import { type Pool, useCluster } from "../cluster";
+import { useCluster } from "../cluster";
 import { Facts, useFirst } from "../parts/Table";
 import { count, span } from "../words";
+import { fill, fullestFirst, inUse, NEARLY_FULL, type WholePool, wholePools } from "./fill";
 import { Ranges } from "./Ranges";
 
-/** From this fill on the store calls a pool nearly full. */
-const NEARLY_FULL = 0.95;
-
-/** All that no new client can get. */
-function inUse({ leases, set_aside }: Pool): number {
-  return Object.entries(leases).reduce(
-    (sum, [state, count]) => sum + (state.startsWith("FREE") ? 0 : count),
-    set_aside,
-  );
-}
-
-const fill = (pool: Pool) => Math.min(1, inUse(pool) / Number(pool.slots) || 0);
-
-export const fullestFirst = (pools: Pool[]) => pools.toSorted((a, b) => +a.retired - +b.retired || fill(b) - fill(a));
-
 export function Pools({ opened }: { opened: string }) {
-  const { pools } = useCluster();
+  const pools = wholePools(useCluster().pools);
   const [filter, setFilter] = useState(opened);
   const [isByFill, setByFill] = useState(false);
   const wanted = filter.trim().toLowerCase();
@@ -58,7 +44,7 @@ export function Pools({ opened }: { opened: string }) {
   );
 }
 
-export function PoolRow({ pool }: { pool: Pool }) {
+export function PoolRow({ pool }: { pool: WholePool }) {
   const [share, used, active] = [fill(pool), inUse(pool), pool.leases.ACTIVE ?? 0];
   const width = (leases: number) => ({ width: `${(100 * leases) / Number(pool.slots)}%`, minWidth: leases && 2 });
   const tags = {
@@ -66,6 +52,8 @@ export function PoolRow({ pool }: { pool: Pool }) {
     shrinks: pool.shrinking,
     "no new clients": pool.renew_only,
     "waits after a restore": pool.waits_after_restore,
+    "a part is nearly full":
+      share < NEARLY_FULL && !pool.retired && pool.parts.some((part) => fill(part) >= NEARLY_FULL),
     "closed ranges": pool.closed !== "0",
   };
   const isNearlyFull = share >= NEARLY_FULL && !pool.retired;
@@ -94,7 +82,7 @@ export function PoolRow({ pool }: { pool: Pool }) {
   );
 }
 
-function PoolCard({ pool, isFirstOpen }: { pool: Pool; isFirstOpen: boolean }) {
+function PoolCard({ pool, isFirstOpen }: { pool: WholePool; isFirstOpen: boolean }) {
   const [isOpen, setOpen] = useState(isFirstOpen);
   const opens = pool.closed_for_ms?.[1];
   const until = typeof opens === "number" ? `the last opens in ${span(opens)}` : "until an operator acts";

@@ -53,7 +53,7 @@ impl Needle {
             self.octets.as_ref().filter(|octets| octets.len() >= RELAY_DATA_LEN_MIN && holds(chain, octets));
         best([
             ("link-local address", self.as_address(peer)),
-            ("hardware address", self.as_octets(&path.link_layer)),
+            ("hardware address", self.as_octets(&path.link_layer).max(self.as_eui_64(peer))),
             ("DUID", self.as_octets(duid_of(info))),
             ("name", self.as_name(name)),
             ("host", self.as_name(&info.host)),
@@ -82,6 +82,12 @@ impl Needle {
 
     fn as_address(&self, value: &[u8]) -> Option<bool> {
         (self.address?.octets() == value).then_some(true)
+    }
+
+    /// The hardware address of which a link-local address was made (RFC 4291, appendix A).
+    fn as_eui_64(&self, address: &[u8]) -> Option<bool> {
+        let [0xfe, 0x80, .., a, b, c, 0xff, 0xfe, d, e, f] = *address else { return None };
+        self.as_octets(&[a ^ 2, b, c, d, e, f])
     }
 
     fn as_octets(&self, value: &[u8]) -> Option<bool> {

@@ -18,6 +18,7 @@ use crate::exit::Failure;
 
 /// Frontends tell their counters each second.
 const LOOK_EACH: Duration = Duration::from_secs(1);
+const HEARD_WITHIN_MS: u64 = 5000;
 /// An hour of looks.
 const POINTS_MAX: usize = 3600;
 
@@ -105,9 +106,19 @@ impl Overview {
     fn frontend(&self, info: &v1::FrontendInfo) -> Value {
         let rates = self.board.rates(info);
         let reserve = info.activity.as_ref().filter(|told| info.live && !told.reserve_pool.is_empty());
+        // Only a frontend that serves is `live`. Of others, the extensions of the session show that they are heard.
+        let is_extended = info.current && !info.closed && info.extended_ms_ago < HEARD_WITHIN_MS;
+        let waits = is_extended && self.board.look.status.network_version == 0;
+        let state = match state_of(info) {
+            "not heard" if waits => "waiting for a network",
+            "draining" if info.ranges_granted == 0 => "drained",
+            "closed" => "stopped",
+            other => other,
+        };
         json!({
             "info": info,
-            "state": state_of(info),
+            "state": state,
+            "is_heard": info.live || waits || is_extended && info.draining,
             "answers": rates.as_ref().map(|rates| rates.answers),
             "wait_us": rates.and_then(|rates| rates.waits_us[1]),
             "reserve": reserve.map(|told| {

@@ -1,0 +1,63 @@
+// How full pools are.
+import type { Pool } from "../cluster";
+
+/** From this fill on the store calls a pool nearly full. */
+export const NEARLY_FULL = 0.95;
+
+/** All that no new client can get. */
+export function inUse({ leases, set_aside }: Pool): number {
+  return Object.entries(leases).reduce(
+    (sum, [state, count]) => sum + (state.startsWith("FREE") ? 0 : count),
+    set_aside,
+  );
+}
+
+export const fill = (pool: Pool) => Math.min(1, inUse(pool) / Number(pool.slots) || 0);
+
+export const fullestFirst = (pools: WholePool[]) =>
+  pools.toSorted((a, b) => +a.retired - +b.retired || fill(b) - fill(a));
+
+export interface WholePool extends Pool {
+  parts: Pool[];
+}
+
+/** The name in the network file. Under `auto` the store cuts a pool into the parts `NAME#0` and so on. */
+export const writtenName = (name: string) => name.split("#")[0] as string;
+
+/** Pools as the network file has them: the sums of their parts. */
+export function wholePools(pools: Pool[]): WholePool[] {
+  const groups = new Map<string, Pool[]>();
+  for (const pool of pools) {
+    const key = `${writtenName(pool.pool)} ${pool.retired}`;
+    groups.set(key, [...(groups.get(key) ?? []), pool]);
+  }
+  return [...groups.values()].map((parts) => {
+    const first = parts[0] as Pool;
+    const sum = (key: "slots" | "granted" | "closed" | "free") =>
+      `${parts.reduce((sum, part) => sum + BigInt(part[key]), 0n)}`;
+    const lastOpen = parts.flatMap(({ closed_for_ms }) => (closed_for_ms ? [closed_for_ms[1]] : []));
+    const free = sums(parts.flatMap(({ shares }) => shares.map(({ frontend, free }) => [frontend, free] as const)));
+    return {
+      ...first,
+      parts,
+      pool: writtenName(first.pool),
+      relationship: parts.map((part) => part.relationship).join(", "),
+      shrinking: parts.some((part) => part.shrinking),
+      waits_after_restore: parts.some((part) => part.waits_after_restore),
+      slots: sum("slots"),
+      granted: sum("granted"),
+      closed: sum("closed"),
+      free: sum("free"),
+      closed_for_ms: [null, lastOpen.includes(null) ? null : Math.max(0, ...lastOpen.map(Number))],
+      set_aside: parts.reduce((sum, part) => sum + part.set_aside, 0),
+      leases: Object.fromEntries(sums(parts.flatMap(({ leases }) => Object.entries(leases)))),
+      shares: [...free].map(([frontend, free]) => ({ frontend, free })),
+    };
+  });
+}
+
+function sums(entries: (readonly [string, number])[]): Map<string, number> {
+  const sums = new Map<string, number>();
+  for (const [key, number] of entries) sums.set(key, (sums.get(key) ?? 0) + number);
+  return sums;
+}
