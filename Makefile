@@ -30,13 +30,15 @@ WHOLE := nextest run --release --locked --workspace $(QUICKER) $(addprefix --tes
 # named, so that dependencies have the features that they have everywhere.
 SWITCHES := --locked --workspace --no-default-features --features leasehold-tests/sabotage --test sabotage
 SABOTAGE := nextest run --release $(SWITCHES) $(QUICKER) --profile sabotage
+# Builds for later tests, which get only the time that the tests of the whole leave. If one fails, its own target says why.
+MEANWHILE := $(if $(BUILD_AHEAD),chrt --idle 0 sh -c 'scripts/fuzz.sh build; cargo $(SABOTAGE) --no-run' >/dev/null 2>&1 &)
 PAGE := cluster/console
 PAGE_PACKAGES := $(PAGE)/node_modules/.package-lock.json
 # A folder for pictures of the console, as docs/images.
 PICTURES ?=
 BUILDING := build test unit whole browser manual alerts sabotage soak nemesis moving neighbours administering fuzz lint bench dist-program
 
-.PHONY: help demo console deb tarball package-test clean tools report later-builds $(BUILDING)
+.PHONY: help demo console deb tarball package-test clean tools report $(BUILDING)
 help:
 	@echo "make demo    a cluster on loopback: leases, failures, a verdict (DEMO_ARGS=--keep leaves it running)"
 	@echo "make test    everything that CI runs"
@@ -115,7 +117,7 @@ test:
 	@scripts/setup.sh test
 	@scripts/rocksdb.sh
 	@rm -rf "$(CARGO_TARGET_DIR)/test-tables" target/nextest
-	@$(MAKE) --no-print-directory --keep-going lint unit whole browser manual sabotage fuzz report FUZZ_SECS=20 MEANWHILE=later-builds
+	@$(MAKE) --no-print-directory --keep-going lint unit whole browser manual sabotage fuzz report FUZZ_SECS=20 BUILD_AHEAD=yes
 
 tools:
 	@scripts/tool.sh cargo-nextest 0.9.143
@@ -139,12 +141,7 @@ unit: tools
 whole: tools
 	cargo $(WHOLE) --no-run
 	@scripts/released-program.sh || true
-	$(if $(MEANWHILE),chrt --idle 0 $(MAKE) $(MEANWHILE) >/dev/null 2>&1 &) cargo $(WHOLE); ended=$$?; wait; exit $$ended
-
-# Gets only the time that the tests of the whole leave. If it fails, the targets that need it say why.
-later-builds:
-	scripts/fuzz.sh build
-	cargo $(SABOTAGE) --no-run
+	$(MEANWHILE) cargo $(WHOLE); ended=$$?; wait; exit $$ended
 
 # These two take the program that `whole` or `build` has left.
 browser: $(PAGE_PACKAGES)

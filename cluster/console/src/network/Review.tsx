@@ -100,7 +100,7 @@ function Outcome({ plan: { differences, effects, warnings, is_felt }, isFirst }:
   const [shown, more] = useFirst(differences ?? [], "differences", 50);
   return (
     <>
-      {isFirst && <p>This will be the first network.</p>}
+      {isFirst && !differences && <p>This will be the first network.</p>}
       {differences?.length === 0 && <p>It is the same as what is in force.</p>}
       {shown.length > 0 && <pre className="differences">{shown.join("\n")}</pre>}
       {more}

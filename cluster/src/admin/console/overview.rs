@@ -18,7 +18,6 @@ use crate::exit::Failure;
 
 /// Frontends tell their counters each second.
 const LOOK_EACH: Duration = Duration::from_secs(1);
-const HEARD_WITHIN_MS: u64 = 5000;
 /// An hour of looks.
 const POINTS_MAX: usize = 3600;
 
@@ -106,11 +105,12 @@ impl Overview {
     fn frontend(&self, info: &v1::FrontendInfo) -> Value {
         let rates = self.board.rates(info);
         let reserve = info.activity.as_ref().filter(|told| info.live && !told.reserve_pool.is_empty());
-        // Only a frontend that serves is `live`. Of others, the extensions of the session show that they are heard.
-        let is_extended = info.current && !info.closed && info.extended_ms_ago < HEARD_WITHIN_MS;
-        let waits = is_extended && self.board.look.status.network_version == 0;
         let state = match state_of(info) {
-            "not heard" if waits => "waiting for a network",
+            "not heard" if info.heard && self.board.look.status.network_version == 0 => {
+                "waiting for a network"
+            }
+            "not heard" if info.heard => "not serving",
+            "draining" if !info.heard && !info.live => "drained, and not heard",
             "draining" if info.ranges_granted == 0 => "drained",
             "closed" => "stopped",
             other => other,
@@ -118,7 +118,7 @@ impl Overview {
         json!({
             "info": info,
             "state": state,
-            "is_heard": info.live || waits || is_extended && info.draining,
+            "is_heard": info.live || info.heard,
             "answers": rates.as_ref().map(|rates| rates.answers),
             "wait_us": rates.and_then(|rates| rates.waits_us[1]),
             "reserve": reserve.map(|told| {

@@ -100,6 +100,8 @@ impl Best<Found> {
         let holdings = match answer {
             // A node need not keep a history.
             Err(error) if error.to_string().contains("keeps no history") => return Ok(()),
+            // The client's page says what is wrong with it.
+            Err(_) if !self.whole.is_empty() => return Ok(()),
             answer => answer?.holdings,
         };
         for holding in holdings.into_iter().rev() {

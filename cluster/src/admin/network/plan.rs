@@ -101,8 +101,12 @@ impl Plan {
                     change.differences = Some(differences(&old, &new));
                     match unserved::ask(access, &old, &new).await {
                         Ok(lines) => change.unserved = lines,
-                        Err(error) => warnings
-                            .push(format!("whether frontends run for all clients cannot be told: {error}")),
+                        Err(error) => {
+                            warnings.push(format!(
+                                "whether frontends run for all clients cannot be told: {error}"
+                            ));
+                            is_felt = true;
+                        }
                     }
                     is_felt |= changes_server(&old, &new) || !change.unserved.is_empty();
                 }

@@ -94,6 +94,7 @@ pub(super) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
                 proven_gone: s.proven_gone.is_some(),
                 ended: s.ended,
                 removed: s.removed,
+                heard: replica.hub.hears(super::super::clock::now(), s.epoch),
                 version: process.map(|process| process.version.clone()).unwrap_or_default(),
                 activity: process.and_then(|process| process.activity.clone()),
                 links_down: if s.current { links_down(replica, &s.frontend) } else { Vec::new() },
