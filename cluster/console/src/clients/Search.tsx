@@ -119,7 +119,9 @@ function Results({ text }: { text: string }) {
       )}
       {trace && !clients.some((client) => client.is_whole) && (
         <>
-          <p>A client that never got a lease is on no record. A trace shows whether its messages arrive.</p>
+          <p>
+            A client that never got a lease is on no record. A trace shows its messages, if they carry what you typed.
+          </p>
           <Trace whom={trace} />
         </>
       )}

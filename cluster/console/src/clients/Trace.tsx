@@ -16,7 +16,11 @@ interface Block {
 const BLOCKS_MAX = 200;
 /** The page follows a message after this time, so that a client that talks much does not keep the store busy. */
 const SETTLED_MS = 4000;
-const BY = { duid: "DUID", link_layer: "hardware address (told by a relay, or held in the DUID)", peer: "own address" };
+const BY = {
+  duid: "DUID",
+  link_layer: "hardware address (told by a relay, or held in the DUID)",
+  peer: "source address",
+};
 
 async function* linesOf(response: Response) {
   const reader = (response.body as ReadableStream).pipeThrough(new TextDecoderStream()).getReader();

@@ -119,7 +119,7 @@ export function Network() {
       </div>
       <Problem>{error}</Problem>
       <div role="status">
-        {said && (
+        {said && !newer && (
           <p className="note good">
             <Said>{said}</Said>
           </p>

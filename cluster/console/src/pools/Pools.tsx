@@ -46,7 +46,10 @@ export function Pools({ opened }: { opened: string }) {
 
 export function PoolRow({ pool }: { pool: WholePool }) {
   const [share, used, active] = [fill(pool), inUse(pool), pool.leases.ACTIVE ?? 0];
-  const width = (leases: number) => ({ width: `${(100 * leases) / Number(pool.slots)}%`, minWidth: leases && 2 });
+  const width = (leases: number) => ({
+    width: `${(100 * leases) / (Number(pool.slots) || used || 1)}%`,
+    minWidth: leases && 2,
+  });
   const tags = {
     retired: pool.retired,
     shrinks: pool.shrinking,
@@ -71,7 +74,11 @@ export function PoolRow({ pool }: { pool: WholePool }) {
               ),
           )}
         </span>
-        <span className="quiet">{`${Math.floor(share * 100)} %, ${count(used)} of ${count(pool.slots)}`}</span>
+        <span className="quiet">
+          {pool.retired
+            ? `${count(used)} left`
+            : `${Math.floor(share * 100)} %, ${count(used)} of ${count(pool.slots)}`}
+        </span>
       </span>
       <span className={`bar ${isNearlyFull ? "full" : ""}`}>
         <i className="active" style={width(active)} />
