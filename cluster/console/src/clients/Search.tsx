@@ -10,6 +10,7 @@ interface Findings {
   clients: { duid: string; by: string; is_whole: boolean; lease: string; state: string; link: string; name?: string }[];
   hosts: { name: string; reserved: string[]; settings: string[] }[];
   more: boolean;
+  problem?: string;
   trace: Whom | null;
 }
 
@@ -81,7 +82,7 @@ function Results({ text }: { text: string }) {
   const outcome = `${counted(clients.length, "client")} and ${counted(hosts.length, "host")} found for`;
   return (
     <>
-      <Problem>{error}</Problem>
+      <Problem>{error ?? answer?.problem}</Problem>
       <p role="status">
         {answer ? outcome : error ? "No answer for" : "Searching for"} <bdi className="typed">{text}</bdi>.
         {more && " There are more, which are not shown."}

@@ -76,7 +76,7 @@ export function PoolRow({ pool }: { pool: WholePool }) {
         </span>
         <span className="quiet">
           {pool.retired
-            ? `${count(used)} left`
+            ? `${count(used)} still in use`
             : `${Math.floor(share * 100)} %, ${count(used)} of ${count(pool.slots)}`}
         </span>
       </span>

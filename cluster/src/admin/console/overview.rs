@@ -105,20 +105,21 @@ impl Overview {
     fn frontend(&self, info: &v1::FrontendInfo) -> Value {
         let rates = self.board.rates(info);
         let reserve = info.activity.as_ref().filter(|told| info.live && !told.reserve_pool.is_empty());
-        let state = match state_of(info) {
-            "not heard" if info.heard && self.board.look.status.network_version == 0 => {
-                "waiting for a network"
-            }
-            "not heard" if info.heard => "not serving",
-            "draining" if !info.heard && !info.live => "drained, and not heard",
-            "draining" if info.ranges_granted == 0 => "drained",
-            "closed" => "stopped",
-            other => other,
+        let has_network = self.board.look.status.network_version > 0;
+        // A leader of the first release does not tell whether it hears a frontend that does not serve.
+        let state = match (state_of(info), info.heard) {
+            ("not heard", Some(true)) if !has_network => "waiting for a network",
+            ("not heard", Some(true)) => "not serving",
+            ("not heard", None) => "not serving, or not heard",
+            ("draining", Some(false)) => "draining, and not heard",
+            ("draining", _) if info.ranges_granted == 0 => "drained",
+            ("closed", _) => "stopped",
+            (other, _) => other,
         };
         json!({
             "info": info,
             "state": state,
-            "is_heard": info.live || info.heard,
+            "is_heard": info.live || info.heard.unwrap_or(info.draining),
             "answers": rates.as_ref().map(|rates| rates.answers),
             "wait_us": rates.and_then(|rates| rates.waits_us[1]),
             "reserve": reserve.map(|told| {

@@ -48,11 +48,13 @@ struct Found {
 struct Best<T> {
     whole: Vec<T>,
     in_part: Vec<T>,
+    /// Why something may be missing.
+    problem: Option<String>,
 }
 
 impl<T> Best<T> {
     fn new() -> Self {
-        Self { whole: Vec::new(), in_part: Vec::new() }
+        Self { whole: Vec::new(), in_part: Vec::new(), problem: None }
     }
 
     /// The list for a fit, if that has room. One more than is shown tells that there are more.
@@ -92,24 +94,15 @@ impl Best<Found> {
         self.add(whole(by), || found);
     }
 
-    fn add_holdings(
-        &mut self,
-        by: &'static str,
-        answer: Result<v1::FindHoldingsAnswer, AdminError>,
-    ) -> Result<(), AdminError> {
-        let holdings = match answer {
-            // A node need not keep a history.
-            Err(error) if error.to_string().contains("keeps no history") => return Ok(()),
-            // The client's page says what is wrong with it.
-            Err(_) if !self.whole.is_empty() => return Ok(()),
-            answer => answer?.holdings,
-        };
-        for holding in holdings.into_iter().rev() {
+    fn add_holdings(&mut self, by: &'static str, answer: Result<v1::FindHoldingsAnswer, AdminError>) {
+        let problem = answer.as_ref().err().map(|error| format!("the history was not searched: {error}"));
+        // A node need not keep a history.
+        self.problem = problem.filter(|words| !words.contains("keeps no history"));
+        for holding in answer.into_iter().flat_map(|answer| answer.holdings).rev() {
             let holder = holding.holder.unwrap_or_default();
             let ShownHolder { lease, link, .. } = ShownHolder::from(&holder);
             self.add_other(by, &holder.duid, lease, &holding.end, link);
         }
-        Ok(())
     }
 }
 
@@ -133,7 +126,7 @@ pub(super) async fn search(console: &Console, asked: &Asked) -> Result<Value, Fa
         read_through(console, &needle, &mut clients).await?;
     }
     let mut hosts = by_host(console, &needle, &mut clients).await?;
-    let mut seen = BTreeSet::new();
+    let (mut seen, problem) = (BTreeSet::new(), clients.problem.take());
     let mut clients: Vec<Found> = clients.all().filter(|found| seen.insert(found.duid.clone())).collect();
     let more = clients.len().max(hosts.len()) > FOUND_MAX;
     clients.truncate(FOUND_MAX);
@@ -147,7 +140,7 @@ pub(super) async fn search(console: &Console, asked: &Asked) -> Result<Value, Fa
         (_, Some(duid)) => json!({ "by": "duid", "value": hex(duid.as_bytes()) }),
         _ => Value::Null,
     };
-    Ok(json!({ "clients": clients, "hosts": hosts, "more": more, "trace": trace }))
+    Ok(json!({ "clients": clients, "hosts": hosts, "more": more, "trace": trace, "problem": problem }))
 }
 
 pub(super) async fn lease_at(console: &Console, address: &[u8]) -> Result<Option<v1::LeaseInfo>, AdminError> {
@@ -172,8 +165,7 @@ async fn by_address(console: &Console, address: Ipv6Addr, clients: &mut Best<Fou
     {
         clients.add_other("address", &found.duid, address.to_string(), "registered", link_name);
     }
-    clients
-        .add_holdings("earlier address", holdings(console, Of::Address(address.octets().to_vec())).await)?;
+    clients.add_holdings("earlier address", holdings(console, Of::Address(address.octets().to_vec())).await);
     Ok(())
 }
 
@@ -184,7 +176,7 @@ async fn by_duid(console: &Console, duid: &Duid, clients: &mut Best<Found>) -> R
         // The store also lists the DUIDs that end with a hardware address.
         clients.add_lease(whole(if duid_of(&info) == duid { "DUID" } else { "hardware address" }), &info);
     }
-    clients.add_holdings("DUID", holdings(console, Of::Duid(duid.to_vec())).await)?;
+    clients.add_holdings("DUID", holdings(console, Of::Duid(duid.to_vec())).await);
     Ok(())
 }
 

@@ -36,7 +36,7 @@ pub(in crate::admin) struct Plan {
     pub(in crate::admin) change: AppliedView,
     pub(in crate::admin) warnings: Vec<String>,
     pub(in crate::admin) file_warnings: Vec<ConfigError>,
-    /// Whether clients lose their leases or their server.
+    /// Whether clients lose their leases or their server, or whether that cannot be ruled out.
     pub(in crate::admin) is_felt: bool,
     /// The version that is changed; 0 if there is none.
     pub(in crate::admin) based_on: u64,
@@ -111,7 +111,10 @@ impl Plan {
                     is_felt |= changes_server(&old, &new) || !change.unserved.is_empty();
                 }
                 // The store has accepted the file, and its check is the one that counts.
-                Err(error) => warnings.push(format!("what changes cannot be told: {error}")),
+                Err(error) => {
+                    warnings.push(format!("what changes cannot be told: {error}"));
+                    is_felt = true;
+                }
             }
         }
         if !planned.counts_changes && change.differences.as_ref().is_some_and(|lines| !lines.is_empty()) {

@@ -1,5 +1,6 @@
 //! What administrators are shown: turns data of the machine, the hub and Raft into the messages of `admin.proto`.
 
+use super::super::clock;
 use super::super::replica::Replica;
 use super::processes::Processes;
 use crate::machine::{Machine, RangeStatus, RangeView, SessionView};
@@ -94,7 +95,7 @@ pub(super) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
                 proven_gone: s.proven_gone.is_some(),
                 ended: s.ended,
                 removed: s.removed,
-                heard: replica.hub.hears(super::super::clock::now(), s.epoch),
+                heard: Some(replica.hub.hears(clock::now(), s.epoch)),
                 version: process.map(|process| process.version.clone()).unwrap_or_default(),
                 activity: process.and_then(|process| process.activity.clone()),
                 links_down: if s.current { links_down(replica, &s.frontend) } else { Vec::new() },
