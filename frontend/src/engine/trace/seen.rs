@@ -32,8 +32,13 @@ impl Marks<'_> {
             TracedClient::Duid(duid) => self.duid == Some(duid.as_bytes()),
             TracedClient::LinkLayer(octets) => {
                 // A DUID is opaque to what decides (RFC 9915 §11). This only chooses what is shown.
-                let in_duid = matches!(self.duid, Some([0, 1, _, _, _, _, _, _, address @ ..] | [0, 3, _, _, address @ ..]) if address == octets.as_slice());
-                in_duid || self.link_layer == Some(octets.as_slice())
+                let in_duid = match self.duid {
+                    Some([0, 1, _, _, _, _, _, _, address @ ..] | [0, 3, _, _, address @ ..]) => {
+                        Some(address)
+                    }
+                    _ => None,
+                };
+                [in_duid, self.link_layer].contains(&Some(octets.as_slice()))
             }
             TracedClient::Peer(bits) => self.address.to_bits() == *bits,
         }

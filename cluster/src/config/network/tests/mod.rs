@@ -44,7 +44,7 @@ fn a_network_with_everything_in_it_reads_back_as_it_was() {
 #[test]
 fn a_link_with_a_single_address_reads_back() {
     let config = read(&LEAST.replacen("/64\"]", "/64\", \"3000::1/128\"]", 1));
-    assert_eq!(read(&network_toml(&config.network).unwrap()).to_wire(), config.to_wire());
+    assert_eq!(read(&network_toml(&config.network).unwrap()).network.to_wire(), config.network.to_wire());
 }
 
 #[test]

@@ -227,7 +227,8 @@ fn sv_152_sv_156_a_relayed_message_is_told_with_its_relays_and_matched_by_the_li
     assert_eq!((event.link.as_str(), event.link_by.as_str()), ("wan", "selector"));
     lab.send(Msg::solicit().xid([5, 5, 5]).na(1, &[])).expect("an Advertise");
     assert!(events(&mut lab).is_empty(), "neither a relay nor the DUID tells this address");
-    lab.send(Msg::solicit().client(&[&[0, 3][..], &option].concat()).na(1, &[])).expect("an Advertise");
+    let mut lab = traced(Lab::new(), vec![filter(1, TracedClient::LinkLayer(DUID[4..].to_vec()))]);
+    lab.send(Msg::solicit().na(1, &[])).expect("an Advertise");
     assert_eq!(one(&mut lab).traces, [1], "the DUID holds it");
 }
 
