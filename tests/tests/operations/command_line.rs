@@ -110,7 +110,6 @@ fn lists_are_filtered_in_every_form_and_fit_the_terminal() {
         ("leases", "state!=active", "", "ACTIVE"),
         ("hosts", "name=printer", "printer", "scanner"),
         ("hosts --limit 1", "name=scanner", "scanner", "printer"),
-        ("leases --limit 1", "ia=pd", "prefixes", "addresses"),
         ("nodes", "reachable=yes", "store-1", "store-2"),
     ] {
         for form in ["table", "json", "yaml"] {
@@ -118,6 +117,8 @@ fn lists_are_filtered_in_every_form_and_fit_the_terminal() {
             assert!(text.contains(kept) && !text.contains(gone), "{list} {condition}:\n{text}");
         }
     }
+    let last = ask(&cluster, &["leases"])[2]["lease"].as_str().unwrap().to_owned();
+    has(&run(0, &format!("admin leases --limit 1 --filter lease={last}")), &last);
     let wrong = run(2, "admin pools --filter name=x");
     assert!(wrong.contains("no field `name`") && wrong.contains(" pool, relationship, "), "{wrong}");
     for option in ["--filter name=x", "--watch"] {
