@@ -42,7 +42,7 @@ export const wait = (us: number) => (us > WAIT_MAX_US ? `over ${micros(WAIT_MAX_
 const local = new Intl.DateTimeFormat("sv", { dateStyle: "short", timeStyle: "medium" });
 
 /** In the browser's time zone. */
-export const moment = (iso: string | null) => (iso ? local.format(new Date(iso)).replace(" ", "\u00a0") : "");
+export const moment = (iso: string | null) => (iso ? local.format(new Date(iso)) : "");
 
 export const colons = (hex: string) => hex.replace(/(..)(?=.)/g, "$1:");
 
