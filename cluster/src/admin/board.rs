@@ -141,6 +141,13 @@ pub(crate) fn state_of(frontend: &v1::FrontendInfo) -> &'static str {
     }
 }
 
+/// The addresses or prefixes of a pool that no new client can get.
+pub(crate) fn in_use(pool: &v1::PoolInfo) -> u128 {
+    let is_free = |state| matches!(state, v1::LeaseState::Free | v1::LeaseState::FreeBackup);
+    let leased = pool.leases.iter().filter(|of| !is_free(of.state())).map(|of| of.count);
+    leased.chain([pool.set_aside]).map(u128::from).sum()
+}
+
 /// The end of the step up to which this share of the counts lies.
 fn step_of(counts: &[u128], percent: u128) -> Option<u64> {
     let (all, mut below) = (counts.iter().sum::<u128>(), 0_u128);

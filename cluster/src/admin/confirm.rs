@@ -5,7 +5,7 @@ use std::io::Write;
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 
-/// For what is safe: a script, and whoever has said `yes` already, is only told the plan.
+/// Asks whether to go on. Without a terminal, or with `yes`, it only prints the plan.
 pub(super) fn plan(plan: &str, yes: bool) -> Result<(), Failure> {
     match output::terminal().filter(|_| !yes) {
         Some(terminal) => need_yes(&format!("{} Go on?", output::harmless(plan)), terminal),

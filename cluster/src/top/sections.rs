@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use leasehold_proto::time::span_words;
 use leasehold_proto::v1;
 
-use crate::admin::board::{Board, state_of};
+use crate::admin::board::{Board, in_use, state_of};
 
 /// The cells of a pool's bar.
 const BAR_LEN: u128 = 10;
@@ -70,10 +70,7 @@ fn frontends(board: &Board) -> Section {
 fn pools(pools: &[v1::PoolInfo]) -> Section {
     let number = |octets: &[u8]| <[u8; 16]>::try_from(octets).map_or(0, u128::from_be_bytes);
     let row = |pool: &v1::PoolInfo| {
-        let is_free = |state| matches!(state, v1::LeaseState::Free | v1::LeaseState::FreeBackup);
-        let used: u128 =
-            pool.leases.iter().filter(|of| !is_free(of.state())).map(|of| u128::from(of.count)).sum::<u128>()
-                + u128::from(pool.set_aside);
+        let used = in_use(pool);
         let size = number(&pool.slots);
         let percent = (used * 100).checked_div(size).unwrap_or(0).min(100);
         let bar: String =

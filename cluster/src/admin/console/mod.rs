@@ -54,7 +54,7 @@ struct Console {
 impl Console {
     /// Whether reads must take what a node knows by itself, since the store has no leader.
     fn stale(&self) -> bool {
-        self.overview.borrow().is_stale
+        self.overview.borrow().is_stale()
     }
 }
 

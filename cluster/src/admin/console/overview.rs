@@ -28,8 +28,6 @@ pub(super) struct Overview {
     /// Of the network in force, only the pools, relationships and `auto`.
     network: v1::Network,
     points: VecDeque<Point>,
-    /// The board has what one node knows by itself.
-    pub(super) is_stale: bool,
 }
 
 /// One moment of the curves. What is not known is left out, and makes a gap.
@@ -62,7 +60,6 @@ pub(super) async fn look(overview: &RefCell<Overview>, access: &StoreAccess) -> 
         Some(error) => Err(error.clone()),
     };
     let mut overview = overview.borrow_mut();
-    overview.is_stale = problem.is_some();
     overview.board.problem = problem.map(|error| error.to_string());
     overview.add_point();
     outcome
@@ -87,11 +84,16 @@ async fn take(overview: &RefCell<Overview>, access: &StoreAccess, stale: bool) -
 }
 
 impl Overview {
+    /// Whether the last look did not reach the leader.
+    pub(super) fn is_stale(&self) -> bool {
+        self.board.problem.is_some()
+    }
+
     fn add_point(&mut self) {
         let number = self.points.back().map_or(1, |last| last.number + 1);
         let unix_ms = jiff::Timestamp::now().as_millisecond();
         let mut point = Point { number, unix_ms, answers: BTreeMap::new(), waits_us: [None; 2] };
-        for frontend in self.board.look.frontends.iter().filter(|_| !self.is_stale) {
+        for frontend in self.board.look.frontends.iter().filter(|_| !self.is_stale()) {
             let Some(rates) = self.board.rates(frontend) else { continue };
             point.answers.insert(frontend.name.clone(), rates.answers);
             point.waits_us = [0, 1].map(|at| point.waits_us[at].max(rates.waits_us[at]));

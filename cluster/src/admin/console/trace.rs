@@ -19,7 +19,7 @@ use crate::admin::trace::{each_line, text};
 use crate::exit::Failure;
 use crate::output;
 
-/// A page that somebody forgot traces no longer than this.
+/// The longest trace. It ends even if its page stays open.
 const SPAN: Duration = Duration::from_secs(3600);
 /// Each holds a connection, and a browser opens only six for all tabs.
 const AT_ONCE_MAX: usize = 3;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use leasehold_proto::time::span_words;
 use leasehold_proto::v1;
 
+use crate::admin::board::in_use;
 use crate::doctor::report::{Verdict, finding};
 
 pub(super) const ENLARGE: &str = "make the pool larger in the network file, or add one to its link, and run `leasehold admin network apply FILE`";
@@ -59,11 +60,7 @@ fn count(octets: &[u8]) -> u128 {
 pub(super) fn pools(answer: &v1::ListPoolsAnswer, warnings: &[String]) -> Vec<Verdict> {
     let mut verdicts = vec![Verdict::Well("each has a tenth left, or more".to_owned())];
     for pool in answer.pools.iter().filter(|pool| !pool.retired && !pool.renew_only) {
-        let taken = pool.leases.iter().filter(|leases| leases.state() != v1::LeaseState::Free);
-        let (taken, slots) = (
-            taken.map(|leases| u128::from(leases.count)).sum::<u128>() + u128::from(pool.set_aside),
-            count(&pool.slots),
-        );
+        let (taken, slots) = (in_use(pool), count(&pool.slots));
         let is_told =
             warnings.iter().any(|warning| warning.starts_with(&format!("pool {} is full", pool.name)));
         if slots.saturating_sub(taken).saturating_mul(10) < slots && !is_told {
