@@ -23,7 +23,7 @@ third_party() {
     while read -r sum file; do
         crate=${file##*/registry/src/} crate=${crate#*/}
         holders[$sum]+=" $crate" text[$sum]=$file
-    done < <(find "${unpacked[@]}" -maxdepth 3 -type f \( -iname 'licen[cs]e*' -o -name 'NOTICE*' -o -name 'COPYRIGHT*' \) \
+    done < <(find "${unpacked[@]}" -maxdepth 4 -type f \( -iname 'licen[cs]e*' -o -name 'NOTICE*' -o -name 'COPYRIGHT*' \) \
         -print0 | sort -z | xargs -0 sha256sum)
     for sum in $(printf '%s\n' "${!text[@]}" | sort); do
         printf '\n========%s\n\n' "${holders[$sum]}"

@@ -3,17 +3,34 @@ use std::error::Error;
 use std::fs;
 use std::path::PathBuf;
 
+/// Lists of many messages, which Rust sees as lists of their octets. On the wire that is the same.
+/// `convert/encoded.rs` says why.
+const KEPT_ENCODED: [(&str, &str); 2] = [("SessionBatch", "updates"), ("LoadChunk", "leases")];
+/// The number of the type `bytes` in descriptors.
+const TYPE_BYTES: i32 = 12;
+
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=proto");
     let mut files: Vec<PathBuf> =
         fs::read_dir("proto/leasehold/v1")?.map(|entry| entry.map(|e| e.path())).collect::<Result<_, _>>()?;
     files.retain(|path| path.extension().is_some_and(|e| e == "proto"));
     files.sort();
-    let descriptors = protox::compile(&files, ["proto"])?;
+    let mut descriptors = protox::compile(&files, ["proto"])?;
     // The descriptor set feeds the gRPC reflection service.
     let out = PathBuf::from(std::env::var_os("OUT_DIR").ok_or("OUT_DIR is set by cargo")?);
     fs::write(out.join("descriptors.bin"), prost::Message::encode_to_vec(&descriptors))?;
-    tonic_prost_build::configure()
+    let mut builder = tonic_prost_build::configure();
+    for (message, field) in KEPT_ENCODED {
+        let messages = descriptors.file.iter_mut().flat_map(|file| &mut file.message_type);
+        let mut fields = messages.filter(|found| found.name() == message).flat_map(|found| &mut found.field);
+        let found = fields.find(|found| found.name() == field).ok_or("a field of KEPT_ENCODED is gone")?;
+        (found.r#type, found.type_name) = (Some(TYPE_BYTES), None);
+        builder = builder.bytes(format!(".leasehold.v1.{message}.{field}"));
+    }
+    builder
+        // Otherwise each event of a lease would take the room of a whole configuration.
+        .boxed(".leasehold.v1.StoreEvent.body.network")
+        .boxed(".leasehold.v1.StoreEvent.body.host")
         .bytes(".leasehold.v1.RaftEntry.payload")
         // What holds the cluster's secret, or may: `src/secrecy.rs` says what these show (SEC-07).
         .skip_debug([

@@ -6,6 +6,9 @@ use std::process::ExitCode;
 // this does not compile.
 const _: () = assert!(!is_off(Mechanism::Guard));
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     leasehold::cli::main()
 }

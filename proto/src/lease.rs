@@ -5,6 +5,7 @@
 use crate::time::{ClusterTime, Lifetime};
 use crate::v1::NameState;
 use crate::words::{BindingKey, Duid, Epoch, IaKind, LinkId, LogIndex, PoolId, Prefix};
+use std::net::Ipv6Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -88,7 +89,7 @@ pub struct LeaseExtra {
     /// stored.
     pub reconfigure: bool,
     /// The client's name, and which DNS updates it was promised.
-    pub name: Option<NameState>,
+    pub name: Option<Box<NameState>>,
 }
 
 impl LeaseExtra {
@@ -104,12 +105,12 @@ impl LeaseExtra {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RelayData {
     /// The peer-address of the innermost Relay-forward. If the client was heard directly, its own address.
-    pub peer_address: u128,
+    pub peer_address: Ipv6Addr,
     /// The chain of Relay-forwards without the client's message. Empty if the client was heard directly on its link.
-    pub relay_chain: Vec<u8>,
+    pub relay_chain: Box<[u8]>,
     /// The address and UDP port to which answers for the outermost relay go. None without relays, or if they were not
     /// recorded.
-    pub relay_source: Option<(u128, u16)>,
+    pub relay_source: Option<(Ipv6Addr, u16)>,
 }
 
 /// One record of the lease store.
@@ -212,3 +213,6 @@ pub struct LeaseUpdate {
     /// Rare fields.
     pub extra: Option<Arc<LeaseExtra>>,
 }
+
+// Millions of these are in memory, so a new field has a price: docs/operations/sizing.md.
+const _: () = assert!(size_of::<Lease>() <= 144 && size_of::<LeaseExtra>() <= 80);

@@ -45,6 +45,7 @@ use leasehold_proto::words::FrontendId;
 use leases::{Leases, News};
 use relays::UnheardRelays;
 use std::net::Ipv6Addr;
+use std::time::Duration;
 use trace::TraceLog;
 
 /// The settings that the engine gets at the start.
@@ -66,11 +67,22 @@ pub struct Limits {
     pub parked_messages_max: usize,
     /// How many updates one batch to the store may have; at least one.
     pub updates_per_batch_max: usize,
+    /// For how long after a batch further updates are gathered at most.
+    pub gather_max: Duration,
 }
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { parked_messages_max: 4096, updates_per_batch_max: 1024 }
+        Self { parked_messages_max: 4096, updates_per_batch_max: 1024, gather_max: Duration::ZERO }
+    }
+}
+
+impl Limits {
+    /// The limits of a frontend whose store writes to disks. Every batch costs each node a sync, whatever its size.
+    /// Why 25 ms: that is then a twentieth of a core. A longer time would save little, and a crash would lose more.
+    #[must_use]
+    pub fn in_service() -> Self {
+        Self { gather_max: Duration::from_millis(25), ..Self::default() }
     }
 }
 

@@ -113,8 +113,11 @@ impl FrontendProcess {
         let (figures, figures_read) = watch::channel(None);
         let (activity, activity_read) = watch::channel(None);
         let (state, session) = watch::channel(SessionState::Searching { problem: None });
-        let mut engine =
-            Engine::new(Settings { frontend: config.frontend.clone(), hash_key, limits: Limits::default() });
+        let mut engine = Engine::new(Settings {
+            frontend: config.frontend.clone(),
+            hash_key,
+            limits: Limits::in_service(),
+        });
         let host_lock = take_lock(&config);
         engine.set_host_proof(host_lock.as_ref().map(HostLock::proof));
         let handler = EngineHandler::new(handler::Parts {

@@ -5,6 +5,7 @@ use crate::lease::{Lease, LeaseExtra, LeaseUpdate, RelayData};
 use crate::time::{ClusterTime, Lifetime};
 use crate::v1;
 use crate::words::{BindingKey, Epoch, LogIndex, PoolId};
+use std::net::Ipv6Addr;
 use std::sync::Arc;
 
 pub(super) fn extra_from_wire(
@@ -18,22 +19,22 @@ pub(super) fn extra_from_wire(
     let relay = relay
         .map(|r| {
             Ok::<_, ConvertError>(RelayData {
-                peer_address: address(&r.peer_address, "peer_address")?,
-                relay_chain: r.relay_chain.clone(),
+                peer_address: address(&r.peer_address, "peer_address")?.into(),
+                relay_chain: r.relay_chain.as_slice().into(),
                 relay_source: relay_source(r)?,
             })
         })
         .transpose()?;
-    Ok(Some(Arc::new(LeaseExtra { relay, reconfigure, name: name.cloned() })))
+    Ok(Some(Arc::new(LeaseExtra { relay, reconfigure, name: name.cloned().map(Box::new) })))
 }
 
-fn relay_source(raw: &v1::RelayData) -> Result<Option<(u128, u16)>, ConvertError> {
+fn relay_source(raw: &v1::RelayData) -> Result<Option<(Ipv6Addr, u16)>, ConvertError> {
     if raw.source_address.is_empty() {
         return Ok(None);
     }
     let port = u16::try_from(raw.source_port)
         .map_err(|_| ConvertError::Unknown("source_port", i64::from(raw.source_port)))?;
-    Ok(Some((address(&raw.source_address, "source_address")?, port)))
+    Ok(Some((address(&raw.source_address, "source_address")?.into(), port)))
 }
 
 pub(super) fn extra_to_wire(
@@ -41,12 +42,12 @@ pub(super) fn extra_to_wire(
 ) -> (Option<v1::RelayData>, bool, Option<v1::NameState>) {
     let Some(extra) = extra else { return (None, false, None) };
     let relay = extra.relay.as_ref().map(|r| v1::RelayData {
-        peer_address: r.peer_address.to_be_bytes().to_vec(),
-        relay_chain: r.relay_chain.clone(),
-        source_address: r.relay_source.map(|(address, _)| address.to_be_bytes().to_vec()).unwrap_or_default(),
+        peer_address: r.peer_address.octets().to_vec(),
+        relay_chain: r.relay_chain.to_vec(),
+        source_address: r.relay_source.map(|(address, _)| address.octets().to_vec()).unwrap_or_default(),
         source_port: r.relay_source.map_or(0, |(_, port)| u32::from(port)),
     });
-    (relay, extra.reconfigure, extra.name.clone())
+    (relay, extra.reconfigure, extra.name.as_deref().cloned())
 }
 
 impl From<&Lease> for v1::Lease {

@@ -1,6 +1,7 @@
 //! Conversions between Protobuf messages and checked types, with one checked conversion for each message. All data from
 //! the network or from a disk is converted here before anything uses it.
 
+mod encoded;
 mod handover;
 mod lease;
 mod reconfigure;
@@ -22,6 +23,9 @@ pub enum ConvertError {
     /// A required part is missing.
     #[error("`{0}` is missing")]
     Missing(&'static str),
+    /// A part is not Protobuf, or another kind of message.
+    #[error("`{0}`: {1}")]
+    Undecodable(&'static str, prost::DecodeError),
     /// An enumeration value this version does not know.
     #[error("{1} is not a known value of `{0}`")]
     Unknown(&'static str, i64),

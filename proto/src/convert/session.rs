@@ -1,5 +1,6 @@
 //! Conversions of the session's messages, in both directions.
 
+use super::encoded::{decode_each, encode_each};
 use super::{ConvertError, address, need, prefix};
 use crate::lease::{Lease, LeaseUpdate};
 use crate::network::Network;
@@ -21,7 +22,7 @@ impl From<&SessionBatch> for v1::SessionBatch {
         Self {
             epoch: b.epoch.0,
             sequence: b.sequence.0,
-            updates: b.updates.iter().map(Into::into).collect(),
+            updates: encode_each(b.updates.iter().map(v1::LeaseUpdate::from)),
             requests: b
                 .requests
                 .iter()
@@ -55,7 +56,7 @@ impl TryFrom<&v1::SessionBatch> for SessionBatch {
         Ok(Self {
             epoch: Epoch(raw.epoch),
             sequence: UpdateSeq(raw.sequence),
-            updates: raw.updates.iter().map(LeaseUpdate::try_from).collect::<Result<_, _>>()?,
+            updates: decode_each(&raw.updates, "updates", |raw: &v1::LeaseUpdate| raw.try_into())?,
             requests: requests.collect(),
             returned: raw.returned.iter().map(RangeId::from).collect(),
             acked_index: LogIndex(raw.acked_index),
@@ -255,7 +256,7 @@ impl From<&StoreEvent> for v1::StoreEvent {
             StoreEvent::PoolDry { pool, dry } => {
                 store_event::Body::PoolDry(v1::PoolDry { pool: pool.0, dry: *dry })
             }
-            StoreEvent::Network(n) => store_event::Body::Network(n.to_wire().clone()),
+            StoreEvent::Network(n) => store_event::Body::Network(Box::new(n.to_wire().clone())),
             StoreEvent::Superseded { by, at } => {
                 store_event::Body::Superseded(v1::Superseded { by: by.0, at: at.0 })
             }
@@ -265,7 +266,7 @@ impl From<&StoreEvent> for v1::StoreEvent {
             StoreEvent::Draining { on } => store_event::Body::Draining(v1::Draining { on: *on }),
             StoreEvent::ReconfigureSecret(s) => store_event::Body::ReconfigureSecret(s.into()),
             StoreEvent::Reconfigure(order) => store_event::Body::Reconfigure(order.as_ref().into()),
-            StoreEvent::Host(event) => store_event::Body::Host(event.into()),
+            StoreEvent::Host(event) => store_event::Body::Host(Box::new(event.into())),
             StoreEvent::Registration(r) => store_event::Body::Registration(r.as_ref().into()),
         };
         Self { body: Some(body), forgotten: matches!(event, StoreEvent::Forgotten(_)) }
@@ -308,7 +309,7 @@ impl TryFrom<&v1::StoreEvent> for StoreEvent {
             store_event::Body::Draining(d) => Self::Draining { on: d.on },
             store_event::Body::ReconfigureSecret(s) => Self::ReconfigureSecret(s.try_into()?),
             store_event::Body::Reconfigure(order) => Self::Reconfigure(Arc::new(order.try_into()?)),
-            store_event::Body::Host(event) => Self::Host(event.try_into()?),
+            store_event::Body::Host(event) => Self::Host(event.as_ref().try_into()?),
             store_event::Body::Registration(r) => Self::Registration(Arc::new(r.try_into()?)),
         })
     }
@@ -339,7 +340,7 @@ impl From<&FromStore> for v1::StoreMessage {
                 leader_address: r.leader_address.clone().unwrap_or_default(),
             }),
             FromStore::Load(c) => store_message::Body::Load(v1::LoadChunk {
-                leases: c.leases.iter().map(|l| l.as_ref().into()).collect(),
+                leases: encode_each(c.leases.iter().map(|lease| v1::Lease::from(lease.as_ref()))),
                 ranges: c.ranges.iter().map(Into::into).collect(),
                 registrations: c.registrations.iter().map(|r| r.as_ref().into()).collect(),
                 hosts: c.hosts.iter().map(Into::into).collect(),
@@ -411,7 +412,7 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
                 leader_address: (!r.leader_address.is_empty()).then(|| r.leader_address.clone()),
             }),
             store_message::Body::Load(c) => Self::Load(LoadChunk {
-                leases: leases_from_wire(&c.leases)?,
+                leases: decode_each(&c.leases, "leases", |raw: &v1::Lease| raw.try_into().map(Arc::new))?,
                 ranges: c.ranges.iter().map(RangeRecord::try_from).collect::<Result<_, _>>()?,
                 registrations: c
                     .registrations

@@ -1,13 +1,22 @@
 //! The DHCP Unique Identifier: opaque octets, compared for equality only (RFC 9915 §11, SV-106).
 
+use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 /// A client's or server's DUID: 3 to 130 octets (a two-octet type and 1 to 128 more), never parsed.
-///
-/// Cloning shares the octets: one client's DUID stands in its bindings, its leases and their updates.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Duid(Arc<[u8]>);
+#[derive(Clone)]
+pub struct Duid(Octets);
+
+/// The longest DUID that is kept in place. Nearly all clients' are shorter, so their records need no allocation for it.
+const SHORT_MAX: usize = 22;
+
+#[derive(Clone)]
+enum Octets {
+    Short { len: u8, octets: [u8; SHORT_MAX] },
+    Long(Arc<[u8]>),
+}
 
 /// A DUID of an impossible length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -29,9 +38,20 @@ impl Duid {
     /// When the length is outside 3 to 130.
     pub fn new(octets: &[u8]) -> Result<Self, DuidError> {
         if (Self::LEN_MIN..=Self::LEN_MAX).contains(&octets.len()) {
-            Ok(Self(octets.into()))
+            Ok(Self::of(octets))
         } else {
             Err(DuidError { len: octets.len() })
+        }
+    }
+
+    fn of(given: &[u8]) -> Self {
+        let mut octets = [0; SHORT_MAX];
+        match (octets.get_mut(..given.len()), u8::try_from(given.len())) {
+            (Some(place), Ok(len)) => {
+                place.copy_from_slice(given);
+                Self(Octets::Short { len, octets })
+            }
+            _ => Self(Octets::Long(given.into())),
         }
     }
 
@@ -41,7 +61,7 @@ impl Duid {
         let mut octets = [0u8; 18];
         octets[1] = 4;
         octets[2..].copy_from_slice(&uuid);
-        Self(Arc::from(octets.as_slice()))
+        Self::of(&octets)
     }
 
     /// A DUID of type LL (3) from an Ethernet address. Source: RFC 9915 §11.4.
@@ -49,14 +69,14 @@ impl Duid {
     pub fn from_ethernet(address: [u8; 6]) -> Self {
         let mut octets = [0, 3, 0, 1, 0, 0, 0, 0, 0, 0];
         octets[4..].copy_from_slice(&address);
-        Self(Arc::from(octets.as_slice()))
+        Self::of(&octets)
     }
 
     /// Whether this is probably a hardware address and not a DUID: it has the length of one, and does not begin with a
     /// type of DUIDs (1 to 4).
     #[must_use]
     pub fn looks_like_link_layer(&self) -> bool {
-        matches!(self.0.len(), 6 | 8) && !matches!(self.0[..2], [0, 1..=4])
+        matches!(self.as_bytes().len(), 6 | 8) && !matches!(self.as_bytes()[..2], [0, 1..=4])
     }
 
     /// Why no correct client can have made this DUID (RFC 9915 §11): its type does not exist, or its length does not
@@ -64,37 +84,69 @@ impl Duid {
     #[must_use]
     pub fn odd_form(&self) -> Option<String> {
         const ETHERNET: [u8; 2] = [0, 1];
-        let (kind, rest) = self.0.split_at_checked(2)?;
+        let (kind, rest) = self.as_bytes().split_at_checked(2)?;
         let wanted = match (kind, rest) {
             ([0, 1], [hardware @ .., _, _, _, _]) if hardware.starts_with(&ETHERNET) => 14,
             ([0, 3], hardware) if hardware.starts_with(&ETHERNET) => 10,
             ([0, 4], _) => 18,
             ([0, 1..=4], _) => return None,
-            _ if self.0.len() == 16 => {
+            _ if self.as_bytes().len() == 16 => {
                 return Some("has the length of a UUID, which 00:04 goes before in a DUID".to_owned());
             }
             _ => return Some("begins with no type of DUID: these are 00:01 to 00:04".to_owned()),
         };
-        let is = self.0.len();
+        let is = self.as_bytes().len();
         (is != wanted).then(|| format!("has {is} octets, where one of its type has {wanted}"))
     }
 
     /// The octets, as they stand in options 1 and 2.
     #[must_use]
+    #[inline]
     pub fn as_bytes(&self) -> &[u8] {
-        &self.0
+        match &self.0 {
+            Octets::Short { len, octets } => &octets[..usize::from(*len)],
+            Octets::Long(octets) => octets,
+        }
+    }
+}
+
+// A DUID compares and hashes as its octets do, as `Borrow` demands.
+impl PartialEq for Duid {
+    #[inline]
+    fn eq(&self, other: &Self) -> bool {
+        self.as_bytes() == other.as_bytes()
+    }
+}
+
+impl Eq for Duid {}
+
+impl PartialOrd for Duid {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Duid {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.as_bytes().cmp(other.as_bytes())
+    }
+}
+
+impl Hash for Duid {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.as_bytes().hash(state);
     }
 }
 
 impl std::borrow::Borrow<[u8]> for Duid {
     fn borrow(&self) -> &[u8] {
-        &self.0
+        self.as_bytes()
     }
 }
 
 impl fmt::Display for Duid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (i, octet) in self.0.iter().enumerate() {
+        for (i, octet) in self.as_bytes().iter().enumerate() {
             if i > 0 {
                 f.write_str(":")?;
             }
@@ -156,6 +208,18 @@ pub fn hex_octets(text: &str) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn duids_of_all_lengths_keep_their_octets_and_their_order() {
+        let octets: Vec<u8> = (0..=129).collect();
+        let all: Vec<Duid> =
+            (Duid::LEN_MIN..=Duid::LEN_MAX).map(|len| Duid::new(&octets[..len]).unwrap()).collect();
+        assert!(all.iter().zip(Duid::LEN_MIN..).all(|(duid, len)| duid.as_bytes() == &octets[..len]));
+        assert!(all.windows(2).all(|pair| pair[0] < pair[1]));
+        assert!(Duid::new(&[1, 0, 0]).unwrap() > Duid::new(&octets).unwrap());
+        assert_ne!(Duid::new(&[1, 0, 0]), Duid::new(&[1, 0, 0, 0]));
+        assert_eq!(size_of::<Duid>(), 24);
+    }
 
     #[test]
     fn sv_106_bounds_of_a_duid() {

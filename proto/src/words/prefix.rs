@@ -4,7 +4,10 @@ use std::fmt;
 use std::net::Ipv6Addr;
 
 /// An address (length 128) or a prefix; the bits past the length are zero. Ordered by address, then by length.
+///
+/// It is packed into 17 octets. With the alignment of `u128` it would take 32, in every record and index.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[repr(Rust, packed)]
 pub struct Prefix {
     bits: u128,
     len_bits: u8,

@@ -19,8 +19,8 @@ pub fn of(relay: &RelayData) -> Option<RelayPath> {
         return None;
     }
     let mut path = RelayPath {
-        relay: relay.relay_source.map(|(address, _)| address.to_be_bytes().to_vec()).unwrap_or_default(),
-        peer_address: relay.peer_address.to_be_bytes().to_vec(),
+        relay: relay.relay_source.map(|(address, _)| address.octets().to_vec()).unwrap_or_default(),
+        peer_address: relay.peer_address.octets().to_vec(),
         ..RelayPath::default()
     };
     // Inner levels come later, and so replace what outer ones said.

@@ -44,7 +44,11 @@ fn through(port: &[u8]) -> Arc<LeaseExtra> {
     );
     let relay_chain = level(0, [option(18, b"outer"), option(9, &inner)].concat());
     Arc::new(LeaseExtra {
-        relay: Some(RelayData { peer_address: 9, relay_chain, relay_source: Some((1, 547)) }),
+        relay: Some(RelayData {
+            peer_address: 9.into(),
+            relay_chain: relay_chain.into(),
+            relay_source: Some((1.into(), 547)),
+        }),
         ..Default::default()
     })
 }
@@ -350,7 +354,7 @@ fn sec_08_lines_wait_for_syslog_hide_clients_on_request_and_keep_what_relays_say
 fn a_relay_chain_that_is_cut_anywhere_gives_a_path() {
     let whole = through(b"a").relay.clone().unwrap();
     for len in 0..=whole.relay_chain.len() {
-        let cut = RelayData { relay_chain: whole.relay_chain[..len].to_vec(), ..whole.clone() };
+        let cut = RelayData { relay_chain: whole.relay_chain[..len].into(), ..whole.clone() };
         assert_eq!(relay_path::of(&cut).unwrap().relay.len(), 16);
     }
 }

@@ -243,8 +243,9 @@ impl CommandBatch {
     /// # Errors
     /// When its format is not read by this program, or it makes no sense.
     pub fn decode(payload: &[u8]) -> Result<Self, CommandError> {
-        let raw: v1::CommandBatch =
-            prost::Message::decode(payload).map_err(|e| CommandError::Decode(e.to_string()))?;
+        // The updates of a session are slices of this one copy.
+        let raw: v1::CommandBatch = prost::Message::decode(bytes::Bytes::copy_from_slice(payload))
+            .map_err(|e| CommandError::Decode(e.to_string()))?;
         let format = raw.format_version;
         check_format(format)?;
         let commands = raw.commands.into_iter().map(Command::from_wire).collect::<Result<_, _>>()?;

@@ -12,6 +12,7 @@ use super::{Machine, STEP_MAX};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::words::{Epoch, Prefix};
 use std::collections::BTreeSet;
+use std::net::Ipv6Addr;
 use std::ops::Bound;
 
 /// How many reminders are looked at for each new one, while there are too many.
@@ -30,7 +31,7 @@ pub(super) enum Due {
     /// now.
     Free(Prefix),
     /// The end of a registration.
-    Registration(u128),
+    Registration(Ipv6Addr),
 }
 
 /// All reminders, in the order in which they come up.
@@ -47,6 +48,13 @@ impl Reminders {
         if moment != ClusterTime::NEVER {
             self.all.insert((moment, due));
         }
+    }
+
+    /// Adds many reminders, faster than one by one.
+    pub(super) fn remind_of_all(&mut self, many: impl Iterator<Item = (ClusterTime, Due)>) {
+        let mut many: Vec<_> = many.filter(|(moment, _)| *moment != ClusterTime::NEVER).collect();
+        many.sort_unstable();
+        self.all.append(&mut many.into_iter().collect());
     }
 
     pub(super) fn forget(&mut self, moment: ClusterTime, due: Due) {
@@ -94,7 +102,7 @@ impl Machine {
                 Due::Session(epoch) => self.session_moment(epoch),
                 Due::Lease(prefix) => self.lease_moment(prefix),
                 Due::Free(prefix) => self.free_moment(prefix),
-                Due::Registration(address) => self.registration_moment(address),
+                Due::Registration(address) => self.registration_moment(address.to_bits()),
             };
             if true_moment > moment {
                 // The reminder was stale. It goes back into the order, even if its true moment has come as well.
@@ -105,7 +113,7 @@ impl Machine {
                 Due::Session(epoch) => self.session_due(epoch, out),
                 Due::Lease(prefix) => self.lease_due(prefix, out),
                 Due::Free(prefix) => self.free_due(prefix, out),
-                Due::Registration(address) => self.registration_due(address, out),
+                Due::Registration(address) => self.registration_due(address.to_bits(), out),
             });
         }
     }

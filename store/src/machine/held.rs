@@ -3,10 +3,12 @@
 //! A lease that has run out counts until it is free: a frontend that is not heard may have extended it (R2, DN-15). For
 //! the same reason a fixed lease counts until every session was heard after its end.
 
+use super::leases::LeaseChange;
 use super::{Applied, Machine};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::words::Prefix;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// What one entry has changed of an address or prefix. At least one of the two is there.
@@ -18,7 +20,7 @@ pub struct HeldChange {
     pub new: Option<Arc<Lease>>,
 }
 
-/// The lease of each record that a table has changed, as it was before, in the order of the changes.
+/// The lease of each reservation that has changed, as it was before, in the order of the changes.
 pub(super) type Before = Vec<(Prefix, Option<Arc<Lease>>)>;
 
 /// Which of the two leases of an address counts. A fixed one is newer than what a pool has on record.
@@ -65,28 +67,38 @@ impl Machine {
     }
 
     /// Lists the changes of the entry, and has the names follow them. `heard_before` is from before the entry.
-    pub(super) fn list_held_changes(&mut self, heard_before: ClusterTime, out: &mut Applied) {
+    pub(super) fn list_held_changes(
+        &mut self,
+        of_pools: &[LeaseChange],
+        heard_before: ClusterTime,
+        out: &mut Applied,
+    ) {
         let heard = self.all_heard_until();
-        let of_pools = self.leases.take_before().into_iter().map(|(prefix, lease)| (prefix, false, lease));
-        let fixed = self.reservations.take_before().into_iter().map(|(prefix, lease)| (prefix, true, lease));
-        let run_out = self
-            .reservations
-            .running_out(heard_before, heard)
-            .map(|at| (at, true, self.fixed_of(at).cloned()));
-        let mut touched: Vec<_> = of_pools.chain(fixed).chain(run_out).collect();
-        // The sort is stable, so the first of each kind is the lease from before the entry.
-        touched.sort_by_key(|(prefix, ..)| *prefix);
-        for all in touched.chunk_by(|one, other| one.0 == other.0) {
-            let prefix = all[0].0;
-            let (fixed, of_pool) = (self.fixed_of(prefix), self.leases.get(&prefix));
-            let before = |is_fixed| {
-                all.iter().find(|(_, kind, _)| *kind == is_fixed).map(|(.., lease)| lease.as_ref())
-            };
-            let old = held(before(true).unwrap_or(fixed), before(false).unwrap_or(of_pool), heard_before);
-            let new = held(fixed, of_pool, heard);
+        let changed = self.reservations.take_before();
+        let run_out =
+            self.reservations.running_out(heard_before, heard).map(|at| (at, self.fixed_of(at).cloned()));
+        // The first of each address is the lease from before the entry.
+        let mut fixed_before = BTreeMap::new();
+        for (prefix, lease) in changed.into_iter().chain(run_out) {
+            fixed_before.entry(prefix).or_insert(lease);
+        }
+        let mut list = |old: Option<&Arc<Lease>>, new: Option<&Arc<Lease>>| {
             if old.zip(new).map_or(old.is_some() || new.is_some(), |(old, new)| !is_alike(old, new)) {
                 out.held.push(HeldChange { old: old.cloned(), new: new.cloned() });
             }
+        };
+        for LeaseChange { prefix, old, new } in of_pools {
+            let (fixed, before) = (self.fixed_of(*prefix), fixed_before.remove(prefix));
+            let before = before.as_ref().map_or(fixed, Option::as_ref);
+            list(held(before, old.as_ref(), heard_before), held(fixed, new.as_ref(), heard));
+        }
+        for (prefix, before) in &fixed_before {
+            let of_pool = self.leases.get(prefix);
+            list(held(before.as_ref(), of_pool, heard_before), held(self.fixed_of(*prefix), of_pool, heard));
+        }
+        if !fixed_before.is_empty() {
+            out.held
+                .sort_by_key(|change| change.new.as_ref().or(change.old.as_ref()).map(|lease| lease.prefix));
         }
         out.held.iter().for_each(|change| self.follow_with_name(change));
     }

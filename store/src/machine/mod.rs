@@ -123,8 +123,9 @@ impl Machine {
         self.free_watermarked(&mut out);
         self.settle(&mut out);
         self.settle_reservations(!out.events.is_empty() || !batch.commands.is_empty(), &mut out);
-        self.list_held_changes(heard_before, &mut out);
-        self.take_changed_rows(&mut out);
+        let leases = self.leases.take_changed();
+        self.list_held_changes(&leases, heard_before, &mut out);
+        self.take_changed_rows(&leases, &mut out);
         out
     }
 }

@@ -102,7 +102,7 @@ impl Machine {
             version: self.applied,
             extra,
         });
-        self.due.remind(valid_until, Due::Registration(update.address));
+        self.due.remind(valid_until, Due::Registration(update.address.into()));
         self.tell_registration(&registration, out);
         self.list_registration(&registration);
         self.registrations.insert(update.address, registration);
@@ -148,7 +148,7 @@ impl Machine {
             if let Some(registration) = self.registrations.change(&address) {
                 Arc::make_mut(registration).valid_until = self.time;
             }
-            self.due.remind(self.time, Due::Registration(address));
+            self.due.remind(self.time, Due::Registration(address.into()));
         }
     }
 
@@ -156,7 +156,7 @@ impl Machine {
     /// each registration has only one reminder.
     fn forget_reminder(&mut self, address: u128) {
         if let Some(recorded) = self.registrations.get(&address) {
-            self.due.forget(recorded.valid_until, Due::Registration(address));
+            self.due.forget(recorded.valid_until, Due::Registration(address.into()));
         }
     }
 
@@ -175,7 +175,7 @@ impl Machine {
     /// Makes the reminders anew from the records.
     pub(super) fn remind_of_registrations(&mut self) {
         for (address, registration) in self.registrations.iter() {
-            self.due.remind(registration.valid_until, Due::Registration(*address));
+            self.due.remind(registration.valid_until, Due::Registration((*address).into()));
         }
     }
 

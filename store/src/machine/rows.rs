@@ -6,7 +6,7 @@
 use super::Machine;
 use super::command::check_format;
 use super::handover::OldFrontends;
-use super::leases::Conflict;
+use super::leases::{Conflict, LeaseChange};
 use super::network::{Allowances, PoolState};
 use super::outcome::Applied;
 use super::ranges::RangeState;
@@ -22,7 +22,7 @@ use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::registration::Registration;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::v1;
-use leasehold_proto::words::{FrontendId, LogIndex};
+use leasehold_proto::words::{FrontendId, LogIndex, Prefix};
 use prost::Message;
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ impl<T> FromDisk<T> {
 }
 
 impl Machine {
-    pub(super) fn take_changed_rows(&mut self, out: &mut Applied) {
+    pub(super) fn take_changed_rows(&mut self, mut leases: &[LeaseChange], out: &mut Applied) {
         // Cluster time and the log index are in one small row, which changes with every entry.
         let mut changed = vec![RowKey::Cluster];
         changed.extend(std::mem::take(&mut self.changed));
@@ -45,7 +45,6 @@ impl Machine {
         changed.extend(self.pools.take_changed().into_iter().map(RowKey::Pool));
         changed.extend(self.sessions.take_changed().into_iter().map(RowKey::Session));
         changed.extend(self.ranges.take_changed().into_iter().map(RowKey::Range));
-        changed.extend(self.leases.take_changed().into_iter().map(RowKey::Lease));
         changed.extend(self.conflicts.take_changed().into_iter().map(RowKey::Conflict));
         changed.extend(self.registrations.take_changed().into_iter().map(RowKey::Registration));
         changed.extend(self.granted_before.take_changed().into_iter().map(RowKey::GrantedBefore));
@@ -56,10 +55,21 @@ impl Machine {
         changed.extend(self.dns.take_changed().into_iter().map(RowKey::Name));
         changed.extend(self.audit.take_changed().into_iter().map(RowKey::Audit));
         changed.extend(self.quarantines.take_changed().into_iter().map(RowKey::Quarantine));
+        // A restore names rows of leases by itself. Then all of them go the slower way, which has each key once.
+        if changed.iter().any(|key| matches!(key, RowKey::Lease(_))) {
+            changed.extend(std::mem::take(&mut leases).iter().map(|change| RowKey::Lease(change.prefix)));
+        }
         changed.sort();
         changed.dedup();
-        let rows = changed.into_iter().map(|key| Row { key: key.encode(), value: self.row(key) });
-        out.rows.extend(rows);
+        let row = |key: &RowKey| Row { key: key.encode(), value: self.row(*key) };
+        let of_lease = |change: &LeaseChange| Row {
+            key: RowKey::Lease(change.prefix).encode(),
+            value: change.new.as_deref().map(lease_row),
+        };
+        let (before, after) =
+            changed.split_at(changed.partition_point(|key| *key < RowKey::Lease(Prefix::address(0))));
+        out.rows
+            .extend(before.iter().map(row).chain(leases.iter().map(of_lease)).chain(after.iter().map(row)));
     }
 
     /// All rows, in key order: the canonical form of the whole state.
@@ -96,7 +106,7 @@ impl Machine {
             RowKey::Pool(id) => self.pools.get(&id)?.to_row().encode_to_vec(),
             RowKey::Session(epoch) => self.sessions.get(&epoch)?.to_row(epoch).encode_to_vec(),
             RowKey::Range(range) => self.ranges.get(&range)?.to_row(range).encode_to_vec(),
-            RowKey::Lease(prefix) => v1::Lease::from(self.leases.get(&prefix)?.as_ref()).encode_to_vec(),
+            RowKey::Lease(prefix) => lease_row(self.leases.get(&prefix)?),
             RowKey::Draining => {
                 if self.draining.is_empty() {
                     return None;
@@ -173,7 +183,7 @@ impl Machine {
 
     /// Makes anew what follows from the records: after a restart, and once all rows of an old cluster are there.
     pub(super) fn index_anew(&mut self) {
-        self.leases.count_anew(&self.pools);
+        self.leases.index_anew(&self.pools);
         self.find_unsettled();
         self.remind_anew();
     }
@@ -271,6 +281,10 @@ impl Machine {
         self.reconfigure = Reconfigure { secret, orders: row.reconfigure_orders };
         Ok(())
     }
+}
+
+fn lease_row(lease: &Lease) -> Vec<u8> {
+    v1::Lease::from(lease).encode_to_vec()
 }
 
 fn check(format: u32) -> Result<(), String> {

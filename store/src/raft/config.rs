@@ -119,6 +119,8 @@ pub struct NodeConfig {
     pub snapshot_every_entries: u64,
     /// How many entries before the last snapshot are kept, for followers that are a little behind.
     pub keep_entries: u64,
+    /// If entries are large, fewer are kept: those of this many bytes, and at most twice as many.
+    pub keep_bytes: usize,
     /// Limits on the memory of the databases.
     pub limits: DiskLimits,
 }
@@ -136,6 +138,7 @@ impl NodeConfig {
             timing: Timing::default(),
             snapshot_every_entries: 10_000,
             keep_entries: 5_000,
+            keep_bytes: 64 << 20,
             limits: DiskLimits::default(),
         }
     }
@@ -172,12 +175,12 @@ impl NodeConfig {
             max_payload_entries: 4_096,
             max_append_entries: Some(4_096),
             snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(self.snapshot_every_entries),
-            max_in_snapshot_log_to_keep: self.keep_entries,
+            // `trim` purges.
+            max_in_snapshot_log_to_keep: u64::MAX,
             replication_lag_threshold: self
                 .snapshot_every_entries
                 .saturating_mul(2)
                 .saturating_add(self.keep_entries),
-            purge_batch_size: 64,
             install_snapshot_timeout: 60_000,
             backoff: "50ms 100ms 200ms ...500ms".into(),
             ..openraft::Config::default()

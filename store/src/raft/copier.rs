@@ -1,13 +1,12 @@
 //! The state copy, which a thread of its own writes behind the log.
 //!
-//! Owns: rows that changed and are not written yet, with one value for each key; the thread that writes them; and
+//! Owns: rows that changed and are not written yet; the thread that writes them; and
 //! checkpoints. Does not know: what a row means; Raft. Inputs: the changed rows of each applied entry, with the mark
 //! after it. Outputs: a state database that always holds exactly one prefix of the log, and the index up to which it is
 //! on disk for good. Invariants: the rows and the mark of one entry are never split between two batches. Applying
 //! entries does not wait for the disk, unless more than [`PENDING_BYTES`] are pending. After a failure nothing more is
 //! written.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
@@ -18,23 +17,19 @@ use tokio::sync::Notify;
 use super::codec::StateMark;
 use super::log::Flushed;
 use super::replicated::SideRecord;
+use super::row_list::RowList;
 use super::stop::Stop;
 use crate::rocks::{DiskError, StateDb};
 use crate::row::Row;
 
 /// When this many bytes are pending, applying entries has to wait.
-const PENDING_BYTES: usize = 64 << 20;
-/// The pause between two batches. Rows that change again and again are then written once.
-const PAUSE: Duration = Duration::from_millis(20);
-/// The pause if there is a side record, which is synced before each batch and must leave the disk to the log.
-const PAUSE_WITH_SIDE_RECORD: Duration = Duration::from_millis(200);
-/// A row's size in memory besides its key and value.
-const ROW_OVERHEAD: usize = 96;
+const PENDING_BYTES: usize = 32 << 20;
+/// The pause between two batches. A side record is synced before each batch, and must leave the disk to the log.
+const PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Default)]
 struct Pending {
-    rows: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
-    bytes: usize,
+    rows: RowList,
     mark: Option<StateMark>,
     closing: bool,
     failed: Option<DiskError>,
@@ -92,12 +87,14 @@ impl Copier {
                     return Err(error.clone());
                 }
                 // With nothing pending, no write would come to end the wait.
-                if pending.mark.is_none() || pending.bytes < PENDING_BYTES && !self.shared.is_side_behind() {
-                    for row in rows {
-                        pending.put(row);
+                if pending.mark.is_none()
+                    || pending.rows.size() < PENDING_BYTES && !self.shared.is_side_behind()
+                {
+                    rows.iter().for_each(|row| pending.rows.push(row));
+                    // In its pause, the thread is woken only if it has to end that early.
+                    if pending.mark.replace(mark).is_none() || self.shared.is_pressed(&pending) {
+                        self.shared.wake.notify_one();
                     }
-                    pending.mark = Some(mark);
-                    self.shared.wake.notify_one();
                     return Ok(());
                 }
                 self.shared.wake.notify_one();
@@ -128,8 +125,7 @@ impl Copier {
     pub(crate) fn replace(&self, db: StateDb, mark: &StateMark) -> Option<Arc<StateDb>> {
         let mut current = self.shared.db();
         let mut pending = self.shared.pending();
-        pending.rows.clear();
-        pending.bytes = 0;
+        pending.rows = RowList::default();
         pending.mark = None;
         drop(pending);
         self.shared.flushed.raise(mark.applied.as_ref());
@@ -154,21 +150,6 @@ impl Copier {
     }
 }
 
-impl Pending {
-    fn put(&mut self, row: Row) {
-        let size = |key: &[u8], value: &Option<Vec<u8>>| {
-            key.len().saturating_add(value.as_ref().map_or(0, Vec::len)).saturating_add(ROW_OVERHEAD)
-        };
-        let new = size(&row.key, &row.value);
-        let key_length = row.key.len();
-        let old = self.rows.insert(row.key, row.value);
-        let old = old.map_or(0, |value| {
-            key_length.saturating_add(value.as_ref().map_or(0, Vec::len)).saturating_add(ROW_OVERHEAD)
-        });
-        self.bytes = self.bytes.saturating_add(new).saturating_sub(old);
-    }
-}
-
 impl Shared {
     fn db(&self) -> MutexGuard<'_, Option<Arc<StateDb>>> {
         self.db.lock().unwrap_or_else(PoisonError::into_inner)
@@ -182,8 +163,12 @@ impl Shared {
         self.side.as_ref().is_some_and(|side| side.is_behind())
     }
 
+    /// Whether entries will soon have to wait, unless what is pending is written.
+    fn is_pressed(&self, pending: &Pending) -> bool {
+        pending.rows.size() >= PENDING_BYTES / 2 || self.is_side_behind()
+    }
+
     fn run(&self) {
-        let pause = if self.side.is_some() { PAUSE_WITH_SIDE_RECORD } else { PAUSE };
         // Ends when closing, or after a failure.
         loop {
             {
@@ -205,8 +190,8 @@ impl Shared {
             let pending = self.pending();
             if !pending.closing {
                 // Closing or more rows may end the wait early. No row is lost in either case.
-                drop(self.wake.wait_timeout_while(pending, pause, |pending| {
-                    !pending.closing && pending.bytes < PENDING_BYTES / 2 && !self.is_side_behind()
+                drop(self.wake.wait_timeout_while(pending, PAUSE, |pending| {
+                    !pending.closing && !self.is_pressed(pending)
                 }));
             }
         }
@@ -219,14 +204,13 @@ impl Shared {
             if let Some(error) = &pending.failed {
                 return Err(error.clone());
             }
-            pending.bytes = 0;
             (std::mem::take(&mut pending.rows), pending.mark.take())
         };
         if let Some(side) = &self.side {
             side.save();
         }
         let result = match mark {
-            Some(mark) => db.write(rows, &mark.encode()),
+            Some(mark) => db.write(rows.iter(), &mark.encode()),
             None => Ok(()),
         };
         if let Err(error) = &result {

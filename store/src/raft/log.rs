@@ -27,11 +27,12 @@ use super::flusher::{Done, Flusher, Write};
 use super::log_check::{self, LogDamage};
 use super::stop::Stop;
 use super::synced::Synced;
+use super::trim::Lengths;
 use super::types::{Entry, EntryPayload, LogId, Types, Vote};
 use crate::rocks::{DataFolder, DiskError, LogDb, SyncedMark, SyncedMarkFile};
 
 /// How many bytes of entries are kept in memory. Entries that are not synced yet come on top.
-const CACHE_BYTES: usize = 64 << 20;
+const CACHE_BYTES: usize = 16 << 20;
 /// The most bytes of one read for replication. A read has at least one entry, which may be larger.
 const READ_BYTES: usize = 2 << 20;
 /// The most entries of one read, which limits reads from disk.
@@ -72,6 +73,7 @@ struct Inner {
     memory: Arc<Mutex<Memory>>,
     flushed: Flushed,
     synced: Synced,
+    keep_bytes: usize,
 }
 
 #[derive(Default)]
@@ -81,6 +83,7 @@ struct Memory {
     last: Option<LogId>,
     entries: BTreeMap<u64, Entry>,
     bytes: usize,
+    lengths: Lengths,
 }
 
 impl Memory {
@@ -134,6 +137,11 @@ pub(crate) enum OpenLogError {
 }
 
 impl LogStore {
+    /// The last index that the log's size allows to purge.
+    pub(super) fn surplus(&self) -> Option<u64> {
+        self.memory().lengths.surplus()
+    }
+
     /// Reads the whole log, checks it, and starts the flusher.
     pub(crate) fn open(
         db: Arc<LogDb>,
@@ -141,6 +149,7 @@ impl LogStore {
         flushed: Flushed,
         stop: &Stop,
         disk_speed: &DiskSpeed,
+        keep_bytes: usize,
     ) -> Result<OpenedLog, OpenLogError> {
         let (mark_file, mark) = SyncedMarkFile::open(&folder.synced_mark())?;
         let checked = log_check::check(&db, mark)?;
@@ -163,7 +172,7 @@ impl LogStore {
                 lock(&remembered).shrink(told.next_index());
             })
             .map_err(|error| DiskError::system("starting the log's thread", db.path(), &error))?;
-        let inner = Inner { db: Mutex::new(Some(db)), flusher, memory, flushed, synced };
+        let inner = Inner { db: Mutex::new(Some(db)), flusher, memory, flushed, synced, keep_bytes };
         let store = Self { inner: Arc::new(inner) };
         Ok(OpenedLog { store, purged: checked.purged, last: checked.last })
     }
@@ -355,6 +364,7 @@ impl RaftLogStorage<Types> for LogStore {
         {
             let mut memory = self.memory();
             for entry in entries {
+                memory.lengths.appended(entry.index(), weight(&entry), self.inner.keep_bytes);
                 memory.insert(entry);
             }
         }

@@ -33,6 +33,7 @@ mod probe;
 mod reach;
 mod replicated;
 mod roster;
+mod row_list;
 mod service;
 mod slots;
 mod snapshot;
@@ -40,6 +41,7 @@ mod stop;
 mod stretch;
 mod synced;
 mod transfer;
+mod trim;
 mod types;
 mod upkeep;
 

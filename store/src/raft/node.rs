@@ -65,7 +65,7 @@ pub(crate) struct Inner<R: Replicated> {
     pub(crate) joined: watch::Sender<String>,
     pub(crate) metrics: watch::Receiver<NodeMetrics>,
     holder: Arc<Mutex<R>>,
-    log: LogStore,
+    pub(super) log: LogStore,
     copier: Copier,
     tasks: Mutex<Vec<JoinHandle<()>>>,
 }
@@ -158,7 +158,8 @@ impl<R: Replicated> RaftNode<R> {
         });
         let forming = tokio::spawn(formation::run(Arc::clone(&inner)));
         let upkeep = tokio::spawn(upkeep::run(Arc::clone(&inner)));
-        inner.tasks.lock().unwrap_or_else(PoisonError::into_inner).extend([forming, upkeep]);
+        let trimming = tokio::spawn(super::trim::run(Arc::clone(&inner)));
+        inner.tasks.lock().unwrap_or_else(PoisonError::into_inner).extend([forming, upkeep, trimming]);
         Ok(Self { inner })
     }
 

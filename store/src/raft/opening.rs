@@ -161,12 +161,11 @@ fn open_once<R: Replicated>(
     let mark = copier::mark_of(&state).map_err(damage)?;
     let flushed = Flushed::default();
     let opened =
-        LogStore::open(Arc::clone(&db), &folder, flushed.clone(), stop, disk_speed).map_err(|error| {
-            match error {
+        LogStore::open(Arc::clone(&db), &folder, flushed.clone(), stop, disk_speed, config.keep_bytes)
+            .map_err(|error| match error {
                 OpenLogError::Disk(error) => damage(error),
                 OpenLogError::Damage(damage) => damage.into(),
-            }
-        })?;
+            })?;
     // The flusher's thread holds the database, and a damaged one must be closed before it is set aside.
     log_check::check_against_state(&db, (opened.purged, opened.last), &mark)
         .inspect_err(|_| opened.store.close())?;

@@ -80,7 +80,8 @@ fn open(synced: Option<u64>) -> (Guard, LogStore, ReplicatedStateMachine<Nothing
     let flushed = Flushed::default();
     flushed.raise(Some(&LogId::new(CommittedLeaderId::new(0), u64::MAX - 1)));
     let stop = Stop::new();
-    let log = LogStore::open(db, &folder, flushed.clone(), &stop, &DiskSpeed::new()).unwrap().store;
+    let log =
+        LogStore::open(db, &folder, flushed.clone(), &stop, &DiskSpeed::new(), usize::MAX).unwrap().store;
     let copier = Copier::start(state, flushed, stop.clone(), None).unwrap();
     let holder = Arc::new(Mutex::new(Nothing));
     let waited_for = synced.map_or_else(
@@ -117,8 +118,9 @@ async fn the_log_is_never_purged_beyond_what_the_state_copy_has_on_disk() {
     let folder = DataFolder::open(temporary.path()).unwrap();
     let db = Arc::new(LogDb::open(&folder.log(), &limits).unwrap());
     let flushed = Flushed::default();
-    let mut log =
-        LogStore::open(db, &folder, flushed.clone(), &Stop::new(), &DiskSpeed::new()).unwrap().store;
+    let mut log = LogStore::open(db, &folder, flushed.clone(), &Stop::new(), &DiskSpeed::new(), usize::MAX)
+        .unwrap()
+        .store;
     let id = |index| LogId::new(CommittedLeaderId::new(1), index);
     let error = log.purge(id(5)).await.unwrap_err().to_string();
     assert!(error.contains("the state on disk only covers what is before 0"), "{error}");

@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use rocksdb::{Cache, ColumnFamilyDescriptor, DB, DEFAULT_COLUMN_FAMILY_NAME, WriteOptions};
+use rocksdb::{Cache, ColumnFamilyDescriptor, DB, DEFAULT_COLUMN_FAMILY_NAME, Options, WriteOptions};
 
 use super::{DiskError, options};
 
@@ -21,7 +21,7 @@ const FORMAT_VERSION: u32 = 1;
 pub(crate) fn open(
     path: &Path,
     kind: &str,
-    rows: &'static str,
+    (rows, set_up_rows): (&'static str, fn(&mut Options)),
     buffer_bytes: usize,
     cache: &Cache,
     recycled_logs: usize,
@@ -29,8 +29,13 @@ pub(crate) fn open(
     let database = options::database(buffer_bytes, cache, recycled_logs);
     // RocksDB's own column is never used. But RocksDB reserves disk space for each log file by the largest buffer of
     // any column. With this column's default, that is so much that a small disk stays full until the space is released.
-    let columns = [DEFAULT_COLUMN_FAMILY_NAME, META, rows]
-        .map(|name| ColumnFamilyDescriptor::new(name, options::column(buffer_bytes, cache)));
+    let columns = [DEFAULT_COLUMN_FAMILY_NAME, META, rows].map(|name| {
+        let mut column = options::column(buffer_bytes, cache);
+        if name == rows {
+            set_up_rows(&mut column);
+        }
+        ColumnFamilyDescriptor::new(name, column)
+    });
     let db = DB::open_cf_descriptors(&database, path, columns)
         .map_err(|error| DiskError::rocks("opening the database", path, &error))?;
     let wanted = format!("{kind}/{FORMAT_VERSION}");

@@ -73,7 +73,14 @@ impl HistoryDb {
     /// # Errors
     /// [`DiskError`]: full, damaged, in use, or of another format.
     pub fn open(path: &Path) -> Result<Self, DiskError> {
-        let db = format::open(path, "history", CHANGES, BUFFER_BYTES, &Cache::new_lru_cache(CACHE_BYTES), 0)?;
+        let db = format::open(
+            path,
+            "history",
+            (CHANGES, |_| ()),
+            BUFFER_BYTES,
+            &Cache::new_lru_cache(CACHE_BYTES),
+            0,
+        )?;
         Ok(Self { db, path: path.to_owned() })
     }
 

@@ -82,7 +82,14 @@ impl LogDb {
     /// [`DiskError`]: full, damaged, or of another format.
     pub fn open(path: &Path, limits: &DiskLimits) -> Result<Self, DiskError> {
         let cache = Cache::new_lru_cache(limits.block_cache_bytes / 2);
-        let db = format::open(path, "log", ENTRIES, limits.log_buffer_bytes, &cache, options::RECYCLED_LOGS)?;
+        let db = format::open(
+            path,
+            "log",
+            (ENTRIES, |_| ()),
+            limits.log_buffer_bytes,
+            &cache,
+            options::RECYCLED_LOGS,
+        )?;
         Ok(Self { db, path: path.to_owned() })
     }
 

@@ -5,7 +5,7 @@
 //! it; it allows recycled log files); all columns of a database are flushed together, so that what one
 //! column's files hold is never ahead of another's after a crash.
 
-use rocksdb::{BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, Options};
+use rocksdb::{BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, MemtableFactory, Options};
 
 const MIB: usize = 1 << 20;
 
@@ -40,6 +40,8 @@ pub(crate) fn database(buffer_bytes: usize, cache: &Cache, recycled_logs: usize)
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     options.set_recycle_log_file_num(recycled_logs);
     options.set_atomic_flush(true);
+    // One thread writes, and the buffer of `written_only` allows no more.
+    options.set_allow_concurrent_memtable_write(false);
     options.set_db_write_buffer_size(buffer_bytes);
     options.set_max_total_wal_size(u64::try_from(buffer_bytes).unwrap_or(u64::MAX).saturating_mul(2));
     options.set_max_background_jobs(2);
@@ -62,4 +64,12 @@ pub(crate) fn column(buffer_bytes: usize, cache: &Cache) -> Options {
     options.set_write_buffer_size(buffer_bytes / 4);
     options.set_max_write_buffer_number(3);
     options
+}
+
+/// Sets up a column that is written all the time, in no order, and is read only as a whole.
+pub(crate) fn written_only(column: &mut Options) {
+    // A list that is sorted once, when it is flushed, costs less than a skip list that is searched for each row.
+    column.set_memtable_factory(MemtableFactory::Vector);
+    // Each compaction rewrites the next level, since every file has keys from everywhere. So there are half as many.
+    column.set_level_zero_file_num_compaction_trigger(8);
 }

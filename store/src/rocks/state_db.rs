@@ -11,7 +11,7 @@ use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{Cache, DB, FlushOptions, IteratorMode, WriteBatch, WriteOptions};
 
 use super::format::{self, META};
-use super::{DiskError, DiskLimits};
+use super::{DiskError, DiskLimits, options};
 
 const ROWS: &str = "rows";
 const MARK_KEY: &[u8] = b"mark";
@@ -32,7 +32,8 @@ impl StateDb {
     /// [`DiskError`]: full, damaged, or of another format.
     pub fn open(path: &Path, limits: &DiskLimits) -> Result<Self, DiskError> {
         let cache = Cache::new_lru_cache(limits.block_cache_bytes / 2);
-        let db = format::open(path, "state", ROWS, limits.state_buffer_bytes, &cache, 0)?;
+        let db =
+            format::open(path, "state", (ROWS, options::written_only), limits.state_buffer_bytes, &cache, 0)?;
         Ok(Self { db, path: path.to_owned() })
     }
 
@@ -53,13 +54,13 @@ impl StateDb {
             .map_err(|error| DiskError::rocks("reading the state's mark", &self.path, &error))
     }
 
-    /// Writes changed rows and their mark together, unsynced.
+    /// Writes changed rows and their mark together, unsynced. Of rows with one key, the last one counts.
     ///
     /// # Errors
     /// [`DiskError`].
-    pub fn write(
+    pub fn write<'r>(
         &self,
-        rows: impl IntoIterator<Item = (Vec<u8>, Option<Vec<u8>>)>,
+        rows: impl IntoIterator<Item = (&'r [u8], Option<&'r [u8]>)>,
         mark: &[u8],
     ) -> Result<(), DiskError> {
         let meta = format::column(&self.db, META, &self.path)?;

@@ -122,6 +122,29 @@ async fn a_node_that_lags_behind_the_purged_log_gets_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_log_of_few_large_entries_is_purged_by_its_size() {
+    let mut cluster = Cluster::start(&["a", "b", "c"]).await;
+    for name in ["a", "b", "c"] {
+        cluster.halt(name).await;
+        let mut config = cluster.config(name);
+        // About ten of the test's entries. By their number, none of a hundred would be purged.
+        config.keep_bytes = 10 * (payload(0).len() + 128);
+        cluster.launch_as(config).await;
+    }
+    for n in 0..100 {
+        cluster.propose(n).await;
+    }
+    for node in cluster.nodes.values() {
+        node.until("the log is purged", |node| node.now().purged > Some(60)).await;
+        assert!(node.now().purged.map(|purged| purged + 5) < node.now().last_log, "the last entries stay");
+    }
+    cluster.halt("a").await;
+    cluster.launch("a").await;
+    cluster.converged(100).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_that_cannot_read_the_leaders_state_ends_and_says_so() {
     let mut cluster = Cluster::start(&["a", "b", "c"]).await;
     cluster.propose(0).await;

@@ -1,21 +1,18 @@
 //! What every exchange needs to know about the message that it answers.
 //!
 //! Owns the view of one message together with its link, the logical server that it is addressed to, and that server's
-//! pools on the link. Also answers those questions about an address that need only the configuration, and says how the
-//! client was reached, for the lease record. Knows nothing of leases. Lives for one message; building it allocates
-//! nothing.
+//! pools on the link. Also answers those questions about an address that need only the configuration, and says which rare
+//! fields a lease record gets. Lives for one message; building it allocates nothing.
 
 use super::link_pools::OpenPools;
 use super::names::Name;
 use super::pools::Topology;
+use super::reach;
 use super::reconfigure::Offer;
-use crate::codec::wire::{msg, opt};
-use crate::codec::{
-    ClientMessage, EncodeError, Ia, IaKind, IaLease, MessageKind, RelayChain, TemporaryIa, Writer,
-};
+use crate::codec::{ClientMessage, Ia, IaKind, IaLease, MessageKind, RelayChain, TemporaryIa};
 use crate::engine::leases::{IaRef, KnownLease, Leases, NoLease};
 use leasehold_proto::host::Host;
-use leasehold_proto::lease::{LeaseExtra, RelayData};
+use leasehold_proto::lease::LeaseExtra;
 use leasehold_proto::lifetimes::LifetimeWish;
 use leasehold_proto::network::{Limits, Link, Relationship};
 use leasehold_proto::pool::Pool;
@@ -29,11 +26,6 @@ use std::sync::Arc;
 /// Addresses or prefixes of one IA. Few clients have more than two, and room for more would be copied with every
 /// message.
 pub(super) type Prefixes = SmallVec<[Prefix; 2]>;
-
-/// Longest chain kept, in octets. Why 2048: nine levels with all that relays say of a client take some 900. Anybody
-/// who can act as a relay can send 64 KiB, and a batch has a thousand leases. The store refuses a batch of that size,
-/// and the session could never go on.
-const CHAIN_LEN_MAX: usize = 2048;
 
 /// One message with its link, logical server and pools.
 #[derive(Debug)]
@@ -110,23 +102,28 @@ impl<'a> Context<'a, '_> {
     /// The rare fields of a lease that is extended. A Renew or Rebind gives no key, so the Reconfigure note stays as
     /// it was. Any other message sets it anew.
     pub(super) fn extra_of_held(&self, leases: &Leases, prefix: Prefix) -> Option<Arc<LeaseExtra>> {
-        if !self.link.reconfigure {
-            return self.extra();
-        }
-        let was_noted = leases.extra_of(prefix).is_some_and(|extra| extra.reconfigure);
+        let known = leases.extra_of(prefix);
+        let was_noted = self.link.reconfigure && known.is_some_and(|extra| extra.reconfigure);
         let gives_no_key = matches!(self.message.kind, MessageKind::Renew | MessageKind::Rebind);
         let noted = if gives_no_key { was_noted } else { self.reconfigure.gives_key() };
+        if self.has_extra(noted)
+            && known.is_some_and(|known| reach::is_same(known, self.relay, self.source, noted))
+        {
+            return known.cloned();
+        }
         // A direct client without Reconfigure has no rare fields. If the record has the Reconfigure note, empty fields
         // are needed to clear it.
         self.extra_if(noted).or_else(|| was_noted.then(Arc::default))
     }
 
+    fn has_extra(&self, noted: bool) -> bool {
+        let is_router = || self.message.ias.iter().any(|ia| ia.kind == IaKind::Pd);
+        noted || self.relay.is_some() || is_router()
+    }
+
     fn extra_if(&self, noted: bool) -> Option<Arc<LeaseExtra>> {
         let cell = if noted { &self.extra_noted } else { &self.extra };
-        let is_router = || self.message.ias.iter().any(|ia| ia.kind == IaKind::Pd);
-        let extra = || {
-            (noted || self.relay.is_some() || is_router()).then(|| extra_of(self.relay, self.source, noted))
-        };
+        let extra = || self.has_extra(noted).then(|| reach::extra_of(self.relay, self.source, noted));
         cell.get_or_init(extra).clone()
     }
 
@@ -220,46 +217,4 @@ pub(super) fn all_named(ia: &Ia<'_>) -> Prefixes {
 pub(super) fn length_hint(ia: &Ia<'_>) -> Option<u8> {
     let bare = ia.leases().find(|lease| ia.kind == IaKind::Pd && lease.bits == 0 && lease.len_bits > 0);
     bare.map(|lease| lease.len_bits)
-}
-
-/// The rare fields of a lease whose client was heard through these relays, or directly. A direct client has them only
-/// for Reconfigure, or as the next hop of its prefixes. They cost up to two allocations. `source`: where the datagram came from.
-/// `reconfigure`: the client accepts Reconfigure and has its key.
-fn extra_of(relay: Option<&RelayChain<'_>>, source: (Ipv6Addr, u16), reconfigure: bool) -> Arc<LeaseExtra> {
-    let Some(chain) = relay else {
-        let direct =
-            RelayData { peer_address: source.0.to_bits(), relay_chain: Vec::new(), relay_source: None };
-        return Arc::new(LeaseExtra { relay: Some(direct), reconfigure, name: None });
-    };
-    let mut relay_chain = Vec::new();
-    // If the chain is too long, the lease is recorded without it. Then no Reconfigure can reach the client.
-    let has_way_back = write_chain(chain, &mut relay_chain).is_ok();
-    if !has_way_back {
-        relay_chain.clear();
-    }
-    let peer_address = chain.innermost().header.peer_address.to_bits();
-    let relay_source = Some((source.0.to_bits(), chain.reply_port(source.1)));
-    let relay = Some(RelayData { peer_address, relay_chain, relay_source });
-    Arc::new(LeaseExtra { relay, reconfigure: reconfigure && has_way_back, name: None })
-}
-
-/// Writes the chain of relays in the form that the lease record keeps (LQ-07, SV-406): the Relay-forward levels as
-/// received, outermost first. Each level stands in the Relay Message option of the level before; the innermost has no
-/// Relay Message. Source: RFC 5007 §4.1.2.4.
-fn write_chain(chain: &RelayChain<'_>, out: &mut Vec<u8>) -> Result<(), EncodeError> {
-    let mut writer = Writer::new(out, CHAIN_LEN_MAX);
-    let inner_levels = chain.levels().len() - 1;
-    for (depth, level) in chain.levels().iter().enumerate() {
-        writer.relay_header(msg::RELAY_FORWARD, &level.header)?;
-        for option in level.options.iter().filter(|option| option.code != opt::RELAY_MESSAGE) {
-            writer.option(option.code, option.data)?;
-        }
-        if depth < inner_levels {
-            writer.begin_option(opt::RELAY_MESSAGE)?;
-        }
-    }
-    for _ in 0..inner_levels {
-        writer.end_option()?;
-    }
-    writer.finish().map(|_| ())
 }

@@ -43,6 +43,7 @@ mod options;
 mod parked;
 mod plan;
 mod pools;
+mod reach;
 mod rebind;
 mod recent;
 mod reconfigure;

@@ -196,7 +196,7 @@ pub(super) fn note(cx: &Context<'_, '_>, leases: &mut Leases, plan: &Plan) {
         && cx.host.is_none_or(|host| host.settings().hostname.is_empty());
     let lines = plan.ias.iter().filter(|ia| ia.kind == IaKind::Na).flat_map(|ia| &ia.lines);
     for line in lines.filter(|line| line.extended) {
-        let old = leases.extra_of(line.prefix).and_then(|extra| extra.name.as_ref());
+        let old = leases.extra_of(line.prefix).and_then(|extra| extra.name.as_deref());
         if old.filter(|old| !old.is_given_up()) != name.as_ref() && !(keeps_its_own && old.is_some()) {
             // An update without a name would leave the old one in the store.
             leases.rename(line.prefix, name.clone().unwrap_or_default());

@@ -45,8 +45,8 @@ fn assign(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>) -> IaAnswer {
     let mut answer = IaAnswer::to(ia);
     let ia_ref = cx.ia_ref(ia);
     let holdings = Holdings::of(cx, leases, ia);
-    let extra = cx.extra();
     for wished in &holdings.wished {
+        let extra = cx.extra();
         let wishes = Wishes::exactly(wished.length, cx, leases, ia);
         let wanted = wishes.wanted(cx, extra.as_ref(), holdings.kept.len());
         let is_there =
@@ -68,7 +68,7 @@ fn assign(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>) -> IaAnswer {
         return leave_alone(answer, Discard::AdoptionPending);
     }
     if answer.lines.is_empty() {
-        let wishes = Wishes::of(cx, leases, ia);
+        let (wishes, extra) = (Wishes::of(cx, leases, ia), cx.extra());
         let wanted = wishes.wanted(cx, extra.as_ref(), holdings.gives_way);
         let given = look_once(cx, ia, || leases.create(cx.now, ia_ref, &wanted));
         if given.is_err() {

@@ -8,6 +8,7 @@ use leasehold_proto::host::Reservation;
 use leasehold_proto::lease::{LeaseExtra, LeaseState, RelayData};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::words::{BindingKey, Epoch, PoolId, Prefix};
+use std::sync::Arc;
 
 /// An Active lease whose client can be sent a Reconfigure.
 #[derive(Debug, Clone, Copy)]
@@ -71,8 +72,8 @@ impl Leases {
 
     /// The rare fields of a lease, if it has any.
     #[must_use]
-    pub fn extra_of(&self, prefix: Prefix) -> Option<&LeaseExtra> {
-        self.extra_of_fixed(prefix).or_else(|| self.records.of(prefix)?.extra().map(AsRef::as_ref))
+    pub fn extra_of(&self, prefix: Prefix) -> Option<&Arc<LeaseExtra>> {
+        self.extra_of_fixed(prefix).or_else(|| self.records.of(prefix)?.extra())
     }
 
     /// Whether this process is to send Reconfigures: it knows all leases, and no newer session of its frontend sends

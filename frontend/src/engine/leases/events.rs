@@ -24,12 +24,20 @@ impl Leases {
                 self.note_session_over(now, news);
             }
             FromStore::Traces(_) => {}
-            FromStore::Liveness(word) => self.partners.take(now, word, news),
+            FromStore::Liveness(word) => {
+                // The partner may take over clients now, and must know what they were given here.
+                self.session.stop_gathering();
+                self.partners.take(now, word, news);
+            }
             FromStore::Lookup { link, duid, leases, index: _ } => {
                 self.take_lookup(link, &duid, &leases);
                 news.push(News::LookedUp { link, duid });
             }
-            FromStore::Inquire(inquiry) => self.answer_inquiry(now, inquiry),
+            FromStore::Inquire(inquiry) => {
+                // The partner's Reply may wait for a record that is not told yet.
+                self.session.stop_gathering();
+                self.answer_inquiry(now, inquiry);
+            }
             FromStore::Denied(inquiry) => self.take_denial(now, &inquiry, news),
         }
         self.work();

@@ -174,7 +174,7 @@ impl Leases {
     pub(in crate::engine) fn rename(&mut self, prefix: Prefix, name: NameState) {
         let renamed = |extra: Option<&Arc<LeaseExtra>>| {
             Some(Arc::new(LeaseExtra {
-                name: Some(name),
+                name: Some(Box::new(name)),
                 ..extra.map(|extra| LeaseExtra::clone(extra)).unwrap_or_default()
             }))
         };

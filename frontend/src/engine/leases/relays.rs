@@ -31,7 +31,7 @@ impl RelaysOnRecord {
         if let Some((address, _)) = relay
             && self.found.len() < RELAYS_MAX
         {
-            self.found.insert(address);
+            self.found.insert(address.to_bits());
         }
     }
 }

@@ -238,6 +238,7 @@ impl Leases {
     pub(super) fn note_commit_wait(&mut self, pool: PoolId, at: u32) {
         let wait_ms = self.network.pool(pool).map_or(0, |pool| pool.commit_wait_ms);
         let position = self.records.get(at).map_or(0, |record| record.dirty_at());
+        self.dirty.await_up_to(position);
         let wait = Duration::from_millis(u64::from(wait_ms));
         let before = self.commit_wait.map_or((0, Duration::ZERO), |wait| (wait.position, wait.wait));
         self.commit_wait = Some(CommitWait {

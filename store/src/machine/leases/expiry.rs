@@ -126,9 +126,9 @@ impl Machine {
     /// Makes the queues of ended leases, and the reminders of all others, anew from the records.
     pub(in crate::machine) fn remind_of_leases(&mut self) {
         self.leases.queue_anew(&self.pools);
-        for lease in self.leases.values().filter(|l| self.pools.contains_key(&l.pool)) {
-            let moment = self.ending_of(lease);
-            self.due.remind(moment, Due::Lease(lease.prefix));
-        }
+        let mut due = std::mem::take(&mut self.due);
+        let of_pools = self.leases.values().filter(|lease| self.pools.contains_key(&lease.pool));
+        due.remind_of_all(of_pools.map(|lease| (self.ending_of(lease), Due::Lease(lease.prefix))));
+        self.due = due;
     }
 }

@@ -21,4 +21,4 @@ mod update;
 pub use adoption::Promiser;
 pub use conflicts::{Conflict, ConflictKind};
 pub use quarantine::{QuarantineAct, QuarantineOrder};
-pub(super) use table::LeaseTable;
+pub(super) use table::{LeaseChange, LeaseTable};

@@ -29,7 +29,10 @@ fn serving() -> (Lab, Epoch) {
 
 fn with_name(update: LeaseUpdate, name: &str) -> LeaseUpdate {
     let name = Some(v1::NameState { fqdn: format!("{name}.lab"), flags: 1, dns_state: 0 });
-    LeaseUpdate { extra: Some(Arc::new(LeaseExtra { name, ..Default::default() })), ..update }
+    LeaseUpdate {
+        extra: Some(Arc::new(LeaseExtra { name: name.map(Box::new), ..Default::default() })),
+        ..update
+    }
 }
 
 impl Lab {

@@ -18,7 +18,8 @@ impl World {
         }
         front.up = true;
         front.life += 1;
-        let limits = Limits { updates_per_batch_max: self.plan.updates_per_batch_max, ..Limits::default() };
+        let limits =
+            Limits { updates_per_batch_max: self.plan.updates_per_batch_max, ..Limits::in_service() };
         front.engine = engine(&front.id, front.life, limits);
         front.paused = false;
         front.clock_stopped_at = None;

@@ -20,7 +20,6 @@ use crate::engine::{ReplySink, ReplyTo};
 use leasehold_proto::lease::RelayData;
 use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureOrder, ReconfigureWhom};
 use leasehold_proto::words::PoolId;
-use std::net::Ipv6Addr;
 use std::sync::Arc;
 
 /// What became of a Reconfigure that was due.
@@ -98,7 +97,7 @@ impl<S: ReplySink> Desk<'_, S> {
             return None;
         }
         let (location, duid) = (location_of(topology, &acceptor)?, binding.duid.as_bytes());
-        let relay = acceptor.relay.relay_source.map(|(address, _)| address);
+        let relay = acceptor.relay.relay_source.map(|(address, _)| address.to_bits());
         if !is_mine(&self.turn_of(location, duid, relay)) {
             return None;
         }
@@ -177,13 +176,12 @@ fn location_of<'t>(topology: &'t Topology, acceptor: &Acceptor<'_>) -> Option<Li
 
 /// Where a Reconfigure is sent. `None` if the address is link-local and no interface serves its link.
 fn way_to(relay: &RelayData, interface: Option<u32>) -> Option<ReplyTo> {
-    let (bits, port) = match relay.relay_source {
+    let (address, port) = match relay.relay_source {
         Some(outermost) => outermost,
         None if relay.relay_chain.is_empty() => (relay.peer_address, CLIENT_PORT),
         // An old record, made before relays' addresses were stored.
         None => return None,
     };
-    let address = Ipv6Addr::from_bits(bits);
     if address.is_unicast_link_local() && interface.is_none() {
         return None;
     }

@@ -164,7 +164,11 @@ impl Lab {
 
     /// The same with room for this many parked messages.
     pub(super) fn with_parked(me: &str, wire: v1::Network, parked_messages_max: usize) -> Self {
-        let mut lab = Self::loading_with_parked(me, wire, parked_messages_max);
+        Self::with_limits(me, wire, Limits { parked_messages_max, ..Limits::default() })
+    }
+
+    pub(super) fn with_limits(me: &str, wire: v1::Network, limits: Limits) -> Self {
+        let mut lab = Self::loading_with(me, wire, limits);
         lab.load_done();
         for slice in 0..4 {
             lab.grant(ADDRESSES, slice);
@@ -179,11 +183,10 @@ impl Lab {
 
     /// A frontend whose load has not begun.
     pub(super) fn loading(me: &str, wire: v1::Network) -> Self {
-        Self::loading_with_parked(me, wire, 16)
+        Self::loading_with(me, wire, Limits { parked_messages_max: 16, ..Limits::default() })
     }
 
-    fn loading_with_parked(me: &str, wire: v1::Network, parked_messages_max: usize) -> Self {
-        let limits = Limits { parked_messages_max, ..Limits::default() };
+    fn loading_with(me: &str, wire: v1::Network, limits: Limits) -> Self {
         let me = frontend(me);
         let mut lab = Self {
             engine: Engine::new(Settings { frontend: me.clone(), hash_key: [9; 16], limits }),

@@ -6,6 +6,7 @@
 mod access;
 mod adoption;
 mod affinity;
+mod allocations;
 mod answering;
 mod as_advertised;
 mod catching_up;
@@ -17,6 +18,7 @@ mod expressions;
 mod fixed;
 mod fixed_among_servers;
 mod forgetful;
+mod gathering;
 mod heirs;
 mod hostile;
 mod hostile_relays;

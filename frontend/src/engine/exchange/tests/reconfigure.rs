@@ -150,7 +150,7 @@ fn others_lease(lab: &mut Lab, what: &str, client: &[u8], extra: Option<LeaseExt
 }
 
 fn direct() -> Option<LeaseExtra> {
-    let relay = RelayData { peer_address: ip("fe80::c").to_bits(), relay_chain: vec![], relay_source: None };
+    let relay = RelayData { peer_address: ip("fe80::c"), relay_chain: Box::default(), relay_source: None };
     Some(LeaseExtra { relay: Some(relay), reconfigure: true, name: None })
 }
 

@@ -81,8 +81,8 @@ fn sec_05_a_relay_through_which_clients_have_leases_goes_on_being_heard() {
         1,
         LeaseState::Active,
     );
-    let relay_source = Some((ip(RELAY).to_bits(), 547));
-    let relay = RelayData { peer_address: 1, relay_chain: Vec::new(), relay_source };
+    let relay_source = Some((ip(RELAY), 547));
+    let relay = RelayData { peer_address: 1.into(), relay_chain: Box::default(), relay_source };
     lease.extra = Some(Arc::new(LeaseExtra { relay: Some(relay), reconfigure: false, name: None }));
     lab.event(StoreEvent::Lease(Arc::new(lease)));
     while lab.engine.survey(lab.now) {}

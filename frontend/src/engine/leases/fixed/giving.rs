@@ -132,7 +132,7 @@ impl Leases {
     }
 
     /// The rare fields that a fixed lease was last promised with.
-    pub(in crate::engine::leases) fn extra_of_fixed(&self, prefix: Prefix) -> Option<&LeaseExtra> {
+    pub(in crate::engine::leases) fn extra_of_fixed(&self, prefix: Prefix) -> Option<&Arc<LeaseExtra>> {
         self.last_extra(prefix).map(|(_, extra)| extra)
     }
 
@@ -145,12 +145,12 @@ impl Leases {
         }
     }
 
-    fn last_extra(&self, prefix: Prefix) -> Option<(&BindingKey, &LeaseExtra)> {
+    fn last_extra(&self, prefix: Prefix) -> Option<(&BindingKey, &Arc<LeaseExtra>)> {
         if let Some(untold) = self.fixed.untold.get(prefix, Step::Promise) {
-            return Some((&untold.binding, untold.extra.as_deref()?));
+            return Some((&untold.binding, untold.extra.as_ref()?));
         }
         let told = self.records.reservations.get(prefix)?.lease.as_ref()?;
-        Some((&told.binding, told.extra.as_deref()?))
+        Some((&told.binding, told.extra.as_ref()?))
     }
 
     /// The session's extension from which the bounds of reservations count. `None`: the session may promise nothing.

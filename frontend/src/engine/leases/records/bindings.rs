@@ -123,13 +123,12 @@ impl Records {
 
     fn find_binding(&self, ia: IaRef<'_>) -> Option<u32> {
         let hash = HashKey::binding(self.client_hash(ia), ia.kind, ia.iaid);
-        self.by_binding.find(hash, |b| self.bindings.get(*b).is_some_and(|b| is(&b.key, ia))).copied()
+        self.by_binding.find(hash, |b| self.bindings.get(b).is_some_and(|b| is(&b.key, ia)))
     }
 
     fn find_client(&self, link: LinkId, duid: &[u8], hash: u64) -> Option<u32> {
-        let same =
-            |c: &u32| self.clients.get(*c).is_some_and(|c| c.link == link && c.duid.as_bytes() == duid);
-        self.by_client.find(hash, same).copied()
+        let same = |c: u32| self.clients.get(c).is_some_and(|c| c.link == link && c.duid.as_bytes() == duid);
+        self.by_client.find(hash, same)
     }
 
     pub(super) fn binding_for(&mut self, wanted: &BindingKey) -> u32 {
@@ -155,10 +154,7 @@ impl Records {
         if let Some(c) = self.clients.get_mut(client) {
             (c.first, c.bindings) = (at, c.bindings + 1);
         }
-        let (bindings, key) = (&self.bindings, self.key);
-        let hash = |k: &BindingKey| HashKey::binding(key.client(k.link, k.duid.as_bytes()), k.kind, k.iaid);
-        let wanted = HashKey::binding(client_hash, wanted.kind, wanted.iaid);
-        self.by_binding.insert_unique(wanted, at, |b| bindings.get(*b).map_or(0, |b| hash(&b.key)));
+        self.by_binding.insert(HashKey::binding(client_hash, wanted.kind, wanted.iaid), at);
         at
     }
 
@@ -174,10 +170,7 @@ impl Records {
             leases: LeaseCounts::default(),
         };
         let at = self.clients.insert(new);
-        let (clients, key) = (&self.clients, self.key);
-        self.by_client.insert_unique(hash, at, |c| {
-            clients.get(*c).map_or(0, |c| key.client(c.link, c.duid.as_bytes()))
-        });
+        self.by_client.insert(hash, at);
         at
     }
 
@@ -188,9 +181,7 @@ impl Records {
         let (client, prev, next, k) = (binding.client, binding.prev, binding.next, &binding.key);
         let client_hash = self.key.client(k.link, k.duid.as_bytes());
         let hash = HashKey::binding(client_hash, k.kind, k.iaid);
-        if let Ok(entry) = self.by_binding.find_entry(hash, |b| *b == at) {
-            entry.remove();
-        }
+        self.by_binding.remove(hash, at);
         self.bindings.remove(at);
         if let Some(after) = self.bindings.get_mut(next) {
             after.prev = prev;
@@ -206,9 +197,7 @@ impl Records {
         if c.bindings > 0 {
             return;
         }
-        if let Ok(entry) = self.by_client.find_entry(client_hash, |c| *c == client) {
-            entry.remove();
-        }
+        self.by_client.remove(client_hash, client);
         self.clients.remove(client);
     }
 

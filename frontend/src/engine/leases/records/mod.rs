@@ -5,12 +5,13 @@
 //! counted with each change. Look-ups allocate nothing. It knows only one rule, R2's: an address is free if it has no
 //! record, or one that was read as Free.
 //!
-//! A record takes 112 octets; with its binding, its client and the tables it takes about 240.
+//! A record takes 112 octets; with its binding, its client and the indexes it takes about 280.
 
 mod bindings;
 mod changes;
 mod counts;
 mod hash;
+mod index;
 mod ports;
 mod record;
 mod registered;
@@ -29,7 +30,7 @@ pub(super) use slab::NONE;
 use super::ranges::Vacancy;
 use bindings::{Binding, Client};
 use counts::Crowds;
-use hashbrown::HashTable;
+use index::Index;
 use leasehold_proto::lease::{LeaseExtra, LeaseState};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::words::{BindingKey, LogIndex, PoolId, Prefix};
@@ -47,9 +48,9 @@ pub(super) struct Records {
     slab: Slab<Record>,
     bindings: Slab<Binding>,
     clients: Slab<Client>,
-    by_prefix: HashTable<u32>,
-    by_binding: HashTable<u32>,
-    by_client: HashTable<u32>,
+    by_prefix: Index,
+    by_binding: Index,
+    by_client: Index,
     ports: Ports,
     crowds: Crowds,
     /// Number of the present load; it wraps around. 0 before the first.
@@ -68,9 +69,9 @@ impl Records {
             slab: Slab::new(),
             bindings: Slab::new(),
             clients: Slab::new(),
-            by_prefix: HashTable::new(),
-            by_binding: HashTable::new(),
-            by_client: HashTable::new(),
+            by_prefix: Index::default(),
+            by_binding: Index::default(),
+            by_client: Index::default(),
             ports: Ports::new(key),
             crowds: Crowds::default(),
             load: 0,
@@ -107,9 +108,9 @@ impl Records {
 
     /// Frees up to `count` records. Returns whether nothing is left.
     fn free_some(&mut self, count: usize) -> bool {
-        self.by_prefix = HashTable::new();
-        self.by_binding = HashTable::new();
-        self.by_client = HashTable::new();
+        self.by_prefix = Index::default();
+        self.by_binding = Index::default();
+        self.by_client = Index::default();
         self.ports = Ports::new(self.key);
         self.crowds = Crowds::default();
         let records = self.slab.free_some(count);
@@ -133,10 +134,10 @@ impl Records {
 
     pub(super) fn find(&self, prefix: Prefix) -> Option<u32> {
         let slab = &self.slab;
-        let same = |at: &u32| {
-            slab.get(*at).is_some_and(|r| r.bits == prefix.bits() && r.len_bits == prefix.len_bits())
+        let same = |at: u32| {
+            slab.get(at).is_some_and(|r| r.bits == prefix.bits() && r.len_bits == prefix.len_bits())
         };
-        self.by_prefix.find(self.key.prefix(prefix), same).copied()
+        self.by_prefix.find(self.key.prefix(prefix), same)
     }
 
     pub(super) fn get(&self, at: u32) -> Option<&Record> {
@@ -196,10 +197,7 @@ impl Records {
             in_flight: 0,
             promises_in_flight: 0,
         });
-        let (slab, key) = (&self.slab, self.key);
-        self.by_prefix.insert_unique(key.prefix(prefix), at, |other| {
-            slab.get(*other).map_or(0, |r| key.prefix(r.prefix()))
-        });
+        self.by_prefix.insert(self.key.prefix(prefix), at);
         self.link(at);
         at
     }
@@ -208,9 +206,7 @@ impl Records {
         let Some(record) = self.slab.get(at) else { return };
         let (prefix, binding) = (record.prefix(), record.binding);
         self.unlink(at);
-        if let Ok(entry) = self.by_prefix.find_entry(self.key.prefix(prefix), |other| *other == at) {
-            entry.remove();
-        }
+        self.by_prefix.remove(self.key.prefix(prefix), at);
         self.slab.remove(at);
         self.drop_binding_if_empty(binding);
     }

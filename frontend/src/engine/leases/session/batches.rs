@@ -2,7 +2,7 @@
 //!
 //! A batch is made once, and its content never changes. It is kept until its answer is read, and is sent again with
 //! the same number after a reconnect (FO-909). Only a few batches are in flight at a time, so a slow store makes
-//! batches larger, not more numerous.
+//! batches larger, not more numerous. So does a high rate of updates (`Limits::gather_max`).
 
 use super::Session;
 use super::life::{Life, Stop};
@@ -16,6 +16,12 @@ use std::time::Duration;
 
 /// The store shuts out a superseded session that sends no batch for ten minutes (R6).
 const SUPERSEDED_TELLS_EVERY: Duration = Duration::from_secs(120);
+
+/// After a batch, updates are gathered for this long for each update that it had. So up to 2,000 updates a second are
+/// told as they come, and a crash loses hardly any. Only at higher rates do the batches grow.
+const GATHER_FOR_EACH: Duration = Duration::from_micros(500);
+/// The longest that updates are gathered while Replies wait for them.
+const GATHER_AWAITED_MAX: Duration = Duration::from_millis(5);
 
 /// At most this many batches are in flight.
 const IN_FLIGHT_MAX: usize = 8;
@@ -39,6 +45,8 @@ pub(super) struct Batches {
     /// The store has decided all updates below this position in the queue.
     decided_before: u64,
     last_sent: Option<LocalTime>,
+    /// How long after that further updates wait for more.
+    gather_for: Duration,
     /// Answers to batches below this number prove nothing about time: they were sent before a jump of the clock was
     /// noticed.
     fresh_from: UpdateSeq,
@@ -52,6 +60,7 @@ impl Default for Batches {
             in_flight: VecDeque::new(),
             decided_before: 0,
             last_sent: None,
+            gather_for: Duration::ZERO,
             fresh_from: first,
         }
     }
@@ -110,6 +119,11 @@ impl Session {
         self.batches.in_flight().map(|batch| batch.updates.len() + batch.fixed.len()).sum()
     }
 
+    /// Has the waiting updates told without a further wait.
+    pub(in crate::engine::leases) fn stop_gathering(&mut self) {
+        self.batches.gather_for = Duration::ZERO;
+    }
+
     fn is_window_full(&self) -> bool {
         self.batches.in_flight.len() >= IN_FLIGHT_MAX
     }
@@ -117,6 +131,7 @@ impl Session {
     fn sent(&mut self, now: LocalTime, batch: Arc<SessionBatch>, told_before: u64) {
         self.batches.next = self.batches.next.next();
         self.batches.last_sent = Some(now);
+        self.batches.gather_for = GATHER_FOR_EACH * u32::try_from(batch.updates.len()).unwrap_or(u32::MAX);
         self.events.acknowledged = self.events.acknowledged.max(batch.acked_index);
         if batch.closing {
             self.stop = Stop::Closing;
@@ -166,7 +181,7 @@ impl Leases {
         self.note_acknowledgeable();
         let returned = self.ranges_to_return(now);
         let wants_ranges = self.session.is_in_service() && self.ranges.wants(now);
-        let is_due = !self.dirty.is_empty()
+        let is_due = self.tell_at().is_some_and(|at| at <= now)
             || !returned.is_empty()
             || self.adoptions.is_queued()
             || self.inquiries.wants_batch()
@@ -193,7 +208,22 @@ impl Leases {
             return None;
         }
         let retry = if self.session.is_in_service() { self.ranges.next_retry() } else { None };
-        [self.extend_at(), self.session.events.ack_at(), retry].into_iter().flatten().min()
+        [self.tell_at(), self.extend_at(), self.session.events.ack_at(), retry].into_iter().flatten().min()
+    }
+
+    /// When the waiting updates are due. After a quiet while, that is at once.
+    fn tell_at(&self) -> Option<LocalTime> {
+        let batches = &self.session.batches;
+        let gather = if self.dirty.len() >= self.limits.updates_per_batch_max {
+            Duration::ZERO
+        } else if self.dirty.is_awaited() {
+            // Replies wait. They lose less time in one batch after the next answer than in many small ones before it.
+            if batches.in_flight.is_empty() { Duration::ZERO } else { GATHER_AWAITED_MAX }
+        } else {
+            batches.gather_for
+        };
+        let due = batches.last_sent.map_or(LocalTime::ZERO, |at| at + gather.min(self.limits.gather_max));
+        (!self.dirty.is_empty()).then_some(due)
     }
 
     /// When the next batch is due that extends the session, or shows that a superseded one still runs.

@@ -34,12 +34,14 @@ pub(in crate::engine::leases) struct DirtyQueue {
     first: u64,
     queue: VecDeque<Dirty>,
     live: usize,
+    /// The last position for whose commit a Reply waits.
+    awaited: u64,
     marks: VecDeque<(u64, LogIndex)>,
 }
 
 impl Default for DirtyQueue {
     fn default() -> Self {
-        Self { first: 1, queue: VecDeque::new(), live: 0, marks: VecDeque::new() }
+        Self { first: 1, queue: VecDeque::new(), live: 0, awaited: 0, marks: VecDeque::new() }
     }
 }
 
@@ -51,6 +53,16 @@ impl DirtyQueue {
 
     pub(super) fn is_empty(&self) -> bool {
         self.live == 0
+    }
+
+    /// Notes that a Reply waits until the update at this position is committed.
+    pub(in crate::engine::leases) fn await_up_to(&mut self, position: u64) {
+        self.awaited = self.awaited.max(position);
+    }
+
+    /// Whether a Reply waits for an update that is still here.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.awaited >= self.first
     }
 
     /// The records with a waiting update.

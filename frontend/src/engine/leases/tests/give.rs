@@ -295,7 +295,7 @@ fn rare_fields_are_sent_only_when_they_changed() {
     let key = binding(1, IaKind::Na);
     let extra = |n| {
         Some(Arc::new(leasehold_proto::lease::LeaseExtra {
-            name: Some(v1::NameState { fqdn: String::new(), flags: n, dns_state: 0 }),
+            name: Some(Box::new(v1::NameState { fqdn: String::new(), flags: n, dns_state: 0 })),
             ..Default::default()
         }))
     };

@@ -3,18 +3,16 @@
 //! Only the table changes or removes a record. So its row is written, and counts, index and queues follow, whatever
 //! the reason of the change. Does not know that reason.
 
+mod bindings;
 mod queues;
 
-use crate::machine::held::Before;
 use crate::machine::network::{PoolState, PoolTable};
 use crate::machine::ranges::RangeTable;
-use crate::machine::records::Records;
 use crate::machine::rows::FromDisk;
+use bindings::ByBinding;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::words::{
-    BindingKey, Duid, Epoch, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RelationshipId,
-};
+use leasehold_proto::words::{BindingKey, Duid, Epoch, LinkId, LogIndex, PoolId, Prefix, RelationshipId};
 use queues::FreeingQueues;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
@@ -23,14 +21,23 @@ use std::sync::Arc;
 /// All lease records. They are read as a map by address or prefix.
 #[derive(Debug, Default)]
 pub(in crate::machine) struct LeaseTable {
-    records: Records<Prefix, Arc<Lease>>,
+    records: BTreeMap<Prefix, Arc<Lease>>,
     /// The latest `acked_until` that any lease ever had. It limits how long a dead session can matter.
     acked_until_max: ClusterTime,
-    by_binding: BTreeSet<(BindingKey, Prefix)>,
+    by_binding: ByBinding,
     counts: LeaseCounts,
-    before: Before,
+    /// The changes since [`LeaseTable::take_changed`], in their order.
+    changed: Vec<LeaseChange>,
     /// Every lease that ended and is not free yet. Others can sort them, but cannot add or remove one.
     pub(super) queues: FreeingQueues,
+}
+
+/// A record before and after a change. Rows and watches are made of these, without another search in the table.
+#[derive(Debug)]
+pub(in crate::machine) struct LeaseChange {
+    pub(in crate::machine) prefix: Prefix,
+    pub(in crate::machine) old: Option<Arc<Lease>>,
+    pub(in crate::machine) new: Option<Arc<Lease>>,
 }
 
 /// How many records there are, so that nobody has to walk them.
@@ -81,7 +88,6 @@ impl LeaseTable {
         let prefix = lease.prefix;
         self.acked_until_max = self.acked_until_max.max(lease.acked_until);
         let old = self.records.get(&prefix).cloned();
-        self.before.push((prefix, old.clone()));
         if let Some(old) = &old {
             self.counts.count(old, pools, false);
             if old.state.awaits_freeing()
@@ -103,12 +109,14 @@ impl LeaseTable {
         }
         self.counts.count(&lease, pools, true);
         if old.as_ref().is_none_or(|old| old.binding != lease.binding) {
-            if let Some(old) = old {
-                self.by_binding.remove(&(old.binding.clone(), prefix));
+            if let Some(old) = &old {
+                self.by_binding.remove(&old.binding, prefix);
             }
-            self.by_binding.insert((lease.binding.clone(), prefix));
+            self.by_binding.insert(&lease.binding, prefix);
         }
-        self.records.insert(prefix, Arc::new(lease));
+        let new = Arc::new(lease);
+        self.records.insert(prefix, Arc::clone(&new));
+        self.changed.push(LeaseChange { prefix, old, new: Some(new) });
     }
 
     /// Removes a free record.
@@ -126,11 +134,12 @@ impl LeaseTable {
 
     fn remove(&mut self, prefix: Prefix, pools: &PoolTable, ranges: &mut RangeTable) {
         let Some(lease) = self.records.remove(&prefix) else { return };
-        self.by_binding.remove(&(lease.binding.clone(), prefix));
+        self.by_binding.remove(&lease.binding, prefix);
         // R7 adopts only addresses that never had a record. So the range notes that there was one.
         if let Some(range) = pools.get(&lease.pool).and_then(|p| p.pool.range_of(prefix)) {
             ranges.distrust(range);
         }
+        self.changed.push(LeaseChange { prefix, old: Some(lease), new: None });
     }
 
     /// Counts again the records past the end of what a pool offers, after the pool was cut or grew.
@@ -162,35 +171,31 @@ impl LeaseTable {
 
     /// The leases of one binding.
     pub(super) fn of_binding(&self, binding: &BindingKey) -> impl Iterator<Item = &Arc<Lease>> {
-        self.by_binding
-            .range((binding.clone(), Prefix::address(0))..)
-            .take_while(move |(of, _)| of == binding)
-            .filter_map(|(_, prefix)| self.records.get(prefix))
+        let near = self.by_binding.near_binding(binding).filter_map(|prefix| self.records.get(&prefix));
+        near.filter(move |lease| lease.binding == *binding)
     }
 
-    /// Every lease of one client on one link.
+    /// Every lease of one client on one link, in the order of bindings and addresses.
     pub(in crate::machine) fn of_client(
         &self,
         link: LinkId,
         duid: &Duid,
     ) -> impl Iterator<Item = &Arc<Lease>> {
-        let duid = duid.clone();
-        let first = BindingKey { link, duid: duid.clone(), kind: IaKind::Na, iaid: Iaid(0) };
-        self.by_binding
-            .range((first, Prefix::address(0))..)
-            .take_while(move |(of, _)| of.link == link && of.duid == duid)
-            .filter_map(|(_, prefix)| self.records.get(prefix))
+        let near = self.by_binding.near_client(link, duid).filter_map(|prefix| self.records.get(&prefix));
+        let mut own: Vec<_> =
+            near.filter(|lease| lease.binding.link == link && lease.binding.duid == *duid).collect();
+        own.sort_by_key(|lease| (lease.binding.kind, lease.binding.iaid, lease.prefix));
+        own.into_iter()
     }
 
     pub(in crate::machine) fn acked_until_max(&self) -> ClusterTime {
         self.acked_until_max
     }
 
-    /// Adds a record as its row has it. [`LeaseTable::count_anew`] and [`LeaseTable::queue_anew`] have to follow.
+    /// Adds a record as its row has it. [`LeaseTable::index_anew`] and [`LeaseTable::queue_anew`] have to follow.
     pub(in crate::machine) fn read(&mut self, lease: FromDisk<Lease>) {
         let lease = lease.into_record();
-        self.by_binding.insert((lease.binding.clone(), lease.prefix));
-        self.records.read(lease.prefix, Arc::new(lease));
+        self.records.insert(lease.prefix, Arc::new(lease));
     }
 
     pub(in crate::machine) fn read_acked_until_max(&mut self, acked_until_max: ClusterTime) {
@@ -199,15 +204,30 @@ impl LeaseTable {
 
     /// Takes sessions and log indexes of an old cluster out of a record that was read.
     pub(in crate::machine) fn detach(&mut self, prefix: Prefix, applied: LogIndex) {
-        if let Some(lease) = self.records.change(&prefix).map(Arc::make_mut) {
-            lease.epoch = Epoch::NONE;
-            lease.version = applied;
-            lease.others_version = LogIndex(0);
-            lease.born = LogIndex(0);
-        }
+        let Some(record) = self.records.get_mut(&prefix) else { return };
+        let lease = Arc::make_mut(record);
+        lease.epoch = Epoch::NONE;
+        lease.version = applied;
+        lease.others_version = LogIndex(0);
+        lease.born = LogIndex(0);
+        // Only its row changes: for its client the lease is the same.
+        let same = Some(Arc::clone(record));
+        self.changed.push(LeaseChange { prefix, old: same.clone(), new: same });
     }
 
-    pub(in crate::machine) fn count_anew(&mut self, pools: &PoolTable) {
+    /// Makes the index and the counts anew from the records.
+    pub(in crate::machine) fn index_anew(&mut self, pools: &PoolTable) {
+        // A tree that was filled in the order of its keys is half empty. One that is collected is full.
+        self.records = std::mem::take(&mut self.records).into_iter().collect();
+        self.by_binding = self.index();
+        self.count_anew(pools);
+    }
+
+    fn index(&self) -> ByBinding {
+        ByBinding::of(self.records.iter().map(|(prefix, lease)| (&lease.binding, *prefix)))
+    }
+
+    fn count_anew(&mut self, pools: &PoolTable) {
         self.counts = LeaseCounts::default();
         for lease in self.records.values() {
             self.counts.count(lease, pools, true);
@@ -223,12 +243,18 @@ impl LeaseTable {
         }
     }
 
-    pub(in crate::machine) fn take_before(&mut self) -> Before {
-        std::mem::take(&mut self.before)
-    }
-
-    pub(in crate::machine) fn take_changed(&mut self) -> BTreeSet<Prefix> {
-        self.records.take_changed()
+    /// One change for each record that has changed, in the order of addresses.
+    pub(in crate::machine) fn take_changed(&mut self) -> Vec<LeaseChange> {
+        let mut changed = std::mem::take(&mut self.changed);
+        changed.sort_by_key(|change| change.prefix);
+        changed.dedup_by(|later, first| {
+            let is_same = later.prefix == first.prefix;
+            if is_same {
+                first.new = later.new.take();
+            }
+            is_same
+        });
+        changed
     }
 
     /// Checks that the index, the counts and the queues are what the records say.
@@ -240,9 +266,6 @@ impl LeaseTable {
         let mut ended = 0;
         for (prefix, lease) in self.records.iter() {
             counts.count(lease, pools, true);
-            if !self.by_binding.contains(&(lease.binding.clone(), *prefix)) {
-                return Err(format!("{prefix} is not in its binding's index"));
-            }
             if lease.acked_until > self.acked_until_max {
                 return Err(format!("{prefix} is acknowledged beyond the recorded maximum"));
             }
@@ -254,8 +277,8 @@ impl LeaseTable {
                 }
             }
         }
-        if self.by_binding.len() != self.records.len() {
-            return Err(format!("{} bindings for {} leases", self.by_binding.len(), self.records.len()));
+        if self.by_binding != self.index() {
+            return Err("the index of bindings is not what the records say".to_owned());
         }
         if self.counts.free_by_age != counts.free_by_age {
             return Err("the index of free leases is not what the records say".to_owned());
