@@ -39,6 +39,11 @@ const ORDERS_MAX: usize = 64;
 const CLIENTS_MAX: usize = 16_384;
 /// Time until a Reconfigure is sent for the second time. It doubles with each further one.
 const REC_TIMEOUT: Duration = Duration::from_secs(2);
+/// A client that is left to the partner is judged again after this time. The partners read an order at different
+/// moments. If the turn moves in between, each of them leaves the client to the other.
+const JUDGED_AGAIN_AFTER: Duration = Duration::from_secs(2);
+/// At most this many clients wait for that. Further ones of a large order are left to the partner for good.
+const LEFT_MAX: usize = 1024;
 /// How often a Reconfigure is sent in all.
 const REC_MAX_RC: u32 = 8;
 
@@ -61,6 +66,8 @@ pub(super) struct Reconfigures {
     orders_read: u64,
     walks: VecDeque<Walk>,
     pub(super) clients: Clients,
+    /// Clients that were the partner's to ask: when each is judged again, and its key.
+    left: VecDeque<(LocalTime, u64, AskedClient)>,
     /// The next turn of work comes no earlier than this.
     next_pace: LocalTime,
     /// Buffer in which a message is written and signed.
@@ -103,7 +110,8 @@ impl Reconfigures {
         if !self.walks.is_empty() {
             return Some(self.next_pace);
         }
-        self.clients.next_due().map(|due| due.max(self.next_pace))
+        let left = self.left.front().map(|(due, ..)| *due);
+        self.clients.next_due().into_iter().chain(left).min().map(|due| due.max(self.next_pace))
     }
 
     /// What the answer to a message says of Reconfigure. `now`: cluster time. Without it no key is given, since the
@@ -177,6 +185,11 @@ impl Clients {
 
     fn has_room(&self) -> bool {
         self.by_key.len() < CLIENTS_MAX
+    }
+
+    /// Whether the client is being asked by this order or a later one.
+    fn is_asked_since(&self, key: u64, replay: u64) -> bool {
+        self.by_key.get(&key).is_some_and(|(_, asked)| asked.replay >= replay)
     }
 
     /// Adds a client. A Reconfigure that it still has to answer is forgotten.

@@ -11,7 +11,9 @@ use super::super::desk::Desk;
 use super::super::pools::Topology;
 use super::super::turn::{first_server, is_mine};
 use super::rkap::write_reconfigure;
-use super::{AskedClient, PACE_EVERY, RECORDS_PER_PACE, SENDS_PER_PACE, key_of_client};
+use super::{
+    AskedClient, JUDGED_AGAIN_AFTER, LEFT_MAX, PACE_EVERY, RECORDS_PER_PACE, SENDS_PER_PACE, key_of_client,
+};
 use crate::codec::wire::CLIENT_PORT;
 use crate::codec::{RelayChain, Writer, encode_relay_reply};
 use crate::engine::exchange::reply::PAYLOAD_LEN_MAX;
@@ -55,6 +57,7 @@ impl<S: ReplySink> Desk<'_, S> {
             return;
         }
         let Some(topology) = self.local.topology() else { return };
+        self.judge_again(topology);
         self.walk_on(topology);
         self.send_due(topology);
     }
@@ -70,11 +73,14 @@ impl<S: ReplySink> Desk<'_, S> {
         let until = walk.at.saturating_add(RECORDS_PER_PACE).min(end);
         let mut found = 0;
         while walk.at < until && found < SENDS_PER_PACE && self.exchange.reconfigures.clients.has_room() {
-            if let Some((key, asked)) = self.to_ask(topology, &walk.order, walk.at)
-                && walk.asked.insert(key)
-            {
-                self.exchange.reconfigures.clients.ask(self.now, key, asked);
-                found += 1;
+            if let Some((key, asked, is_mine)) = self.to_ask(topology, &walk.order, walk.at) {
+                let reconfigures = &mut self.exchange.reconfigures;
+                if is_mine && walk.asked.insert(key) {
+                    reconfigures.clients.ask(self.now, key, asked);
+                    found += 1;
+                } else if !is_mine && reconfigures.left.len() < LEFT_MAX {
+                    reconfigures.left.push_back((self.now + JUDGED_AGAIN_AFTER, key, asked));
+                }
             }
             walk.at += 1;
         }
@@ -83,8 +89,13 @@ impl<S: ReplySink> Desk<'_, S> {
         }
     }
 
-    /// The client of a record, if the order includes it and this frontend is the one to ask it.
-    fn to_ask(&self, topology: &Topology, order: &ReconfigureOrder, at: u32) -> Option<(u64, AskedClient)> {
+    /// The client of a record if the order includes it, and whether this frontend is the one to ask it.
+    fn to_ask(
+        &self,
+        topology: &Topology,
+        order: &ReconfigureOrder,
+        at: u32,
+    ) -> Option<(u64, AskedClient, bool)> {
         let acceptor = self.leases.acceptor_at(at)?;
         let binding = acceptor.binding;
         let is_meant = match &order.whom {
@@ -97,10 +108,6 @@ impl<S: ReplySink> Desk<'_, S> {
             return None;
         }
         let (location, duid) = (location_of(topology, &acceptor)?, binding.duid.as_bytes());
-        let relay = acceptor.relay.relay_source.map(|(address, _)| address.to_bits());
-        if !is_mine(&self.turn_of(location, duid, relay)) {
-            return None;
-        }
         let relationship = location.relationship().id;
         let key = key_of_client(self.exchange.message_hash, relationship, binding.link, duid);
         let asked = AskedClient {
@@ -111,7 +118,29 @@ impl<S: ReplySink> Desk<'_, S> {
             contact: acceptor.contact,
             sent: 0,
         };
-        Some((key, asked))
+        Some((key, asked, self.is_mine_to_ask(location, &acceptor)))
+    }
+
+    fn is_mine_to_ask(&self, location: LinkAndServer<'_>, acceptor: &Acceptor<'_>) -> bool {
+        let relay = acceptor.relay.relay_source.map(|(address, _)| address.to_bits());
+        is_mine(&self.turn_of(location, acceptor.binding.duid.as_bytes(), relay))
+    }
+
+    /// Asks the clients that were left to the partner, if their turn has come to this frontend since.
+    fn judge_again(&mut self, topology: &Topology) {
+        let now = self.now;
+        while let Some((_, key, asked)) =
+            self.exchange.reconfigures.left.pop_front_if(|(due, ..)| *due <= now)
+        {
+            let falls_to_me = self.leases.acceptor(asked.prefix).is_some_and(|acceptor| {
+                !has_renewed(&asked, &acceptor)
+                    && location_of(topology, &acceptor).is_some_and(|at| self.is_mine_to_ask(at, &acceptor))
+            });
+            let clients = &mut self.exchange.reconfigures.clients;
+            if falls_to_me && clients.has_room() && !clients.is_asked_since(key, asked.replay) {
+                clients.ask(now, key, asked);
+            }
+        }
     }
 
     fn send_due(&mut self, topology: &Topology) {
@@ -135,9 +164,7 @@ impl<S: ReplySink> Desk<'_, S> {
         let acceptor = acceptor.filter(|acceptor| acceptor.binding.duid == asked.duid);
         let Some(acceptor) = acceptor else { return Sending::Gone };
         let Some(location) = location_of(topology, &acceptor) else { return Sending::Gone };
-        // The partner may have heard the client and this frontend not. The record shows it: the client sent a Renew,
-        // or another message that extended the lease.
-        if asked.message == ReconfigureMessage::Renew && acceptor.contact > asked.contact {
+        if has_renewed(asked, &acceptor) {
             return Sending::Heard;
         }
         if asked.is_exhausted() {
@@ -160,6 +187,12 @@ impl<S: ReplySink> Desk<'_, S> {
         self.replies.commit(to);
         Sending::Sent
     }
+}
+
+/// The partner may have heard the client and this frontend not. The record shows it: the client sent a Renew, or another
+/// message that extended the lease.
+fn has_renewed(asked: &AskedClient, acceptor: &Acceptor<'_>) -> bool {
+    asked.message == ReconfigureMessage::Renew && acceptor.contact > asked.contact
 }
 
 /// `None` if the lease is not of a relationship of this frontend, or its link does not use Reconfigure.

@@ -417,6 +417,24 @@ fn sv_401_a_client_is_asked_by_who_would_answer_it() {
 }
 
 #[test]
+fn sv_401_a_client_is_asked_though_the_turn_moves_while_the_partners_read_the_order() {
+    let asked_later = |turn_moves: bool, renews: bool| {
+        let mut lab = lab_of("fe-b", willing());
+        others_lease(&mut lab, "2001:db8:1::1e10", OTHER_DUID, direct());
+        lab.liveness("fe-a", true);
+        lab.liveness("fe-b", false);
+        order(&mut lab, ReconfigureWhom::Everyone, ReconfigureMessage::Renew);
+        assert_eq!(pass(&mut lab, 100).len(), 0, "it is the partner's turn");
+        lab.liveness("fe-a", !turn_moves);
+        if renews {
+            others_lease(&mut lab, "2001:db8:1::1e10", OTHER_DUID, direct());
+        }
+        pass(&mut lab, 3000).len()
+    };
+    assert_eq!([asked_later(true, false), asked_later(false, false), asked_later(true, true)], [1, 0, 0]);
+}
+
+#[test]
 fn sv_407_many_clients_are_asked_at_a_pace_and_each_once() {
     let mut lab = lab();
     for n in 0..120u8 {
