@@ -36,7 +36,7 @@ PAGE := cluster/console
 PAGE_PACKAGES := $(PAGE)/node_modules/.package-lock.json
 # A folder for pictures of the console, as docs/images.
 PICTURES ?=
-BUILDING := build test unit whole browser manual alerts sabotage soak nemesis moving neighbours administering fuzz lint bench dist-program
+BUILDING := build test unit whole browser manual alerts sabotage soak nemesis moving neighbours administering fuzz lint bench bench-parts dist-program
 
 .PHONY: help demo console deb tarball package-test clean tools report $(BUILDING)
 help:
@@ -57,7 +57,8 @@ help:
 	@echo "make administering  the store grown under load, a million leases paged, watches, doctor, calls and roles, with figures; needs root"
 	@echo "make fuzz    codec, engine and configuration under libFuzzer, FUZZ_SECS seconds (3600) each"
 	@echo "make build   the leasehold command, in $(LEASEHOLD)"
-	@echo "make bench   packet path, state machine, a whole cluster under load, Replies with the store away"
+	@echo "make bench   beside Kea, ISC dhcpd and canned answers, and with a million leases (BENCH_ARGS=--help); needs root"
+	@echo "make bench-parts  one message, one update, an avalanche, Replies with the store away; needs root"
 	@echo "make deb     the Debian package, in $(DIST)/ (PROGRAM=FILE packs that program, and builds none)"
 	@echo "make tarball  the program with units and pages for other systems, in $(DIST)/"
 	@echo "make package-test  installs, upgrades and removes the package in bare systems with systemd; needs root"
@@ -130,7 +131,7 @@ lint: tools $(PAGE_PACKAGES)
 	scripts/check-alerts.sh
 	npm --prefix $(PAGE) run lint
 	cargo fmt --all --check
-	cargo clippy --locked --workspace --all-targets -- -D warnings
+	cargo clippy --locked --workspace --all-targets --features leasehold-tests/peers -- -D warnings
 	cargo clippy $(SWITCHES) -- -D warnings
 	cargo deny --locked --log-level warn check --hide-inclusion-graph bans licenses sources
 
@@ -191,8 +192,14 @@ administering: tools
 fuzz:
 	scripts/fuzz.sh $(FUZZ_SECS)
 
+# The program that runs the others computes nothing, so it is not optimised.
 bench: build
+	@scripts/setup.sh bench
+	cargo build --release --locked --workspace --bins --features leasehold-tests/peers --config profile.release.package.leasehold-tests.opt-level=0
+	$(CARGO_TARGET_DIR)/release/peers $(BENCH_ARGS)
+
+bench-parts: build
 	cargo bench --profile release --locked --workspace --bench packet_path --bench apply -- --noplot
-	scripts/bench.sh $(BENCH_ARGS)
-	scripts/bench.sh latency
+	$(LEASEHOLD) bench avalanche --runs 3
+	cargo test --release --locked --workspace --test latency -- --nocapture
 endif

@@ -35,7 +35,7 @@ result() { # tests
         if grep -qxF "$name" <<<"$failed"; then
             words="FAILED: $name"
         elif ! grep -qxF "$name" <<<"$ran"; then
-            # Measured when asked for, by `scripts/bench.sh latency`.
+            # Measured when asked for, by `make bench-parts`.
             [ "$name" != fo_106_replies_with_the_store_stopped_and_slow ] || continue
             words="NOT RUN: $name"
         fi

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the system packages that building needs, and those of a purpose, or prints the one line to run where it may not.
-# Usage: scripts/setup.sh [missing] [test | console | browser | alerts | moving | deb | package-test]; `missing` only names them.
+# Usage: scripts/setup.sh [missing] [test | console | browser | alerts | bench | moving | deb | package-test]; `missing` only names them.
 set -euo pipefail
 only_name=false
 if [ "${1:-}" = missing ]; then only_name=true; shift; fi
@@ -50,6 +50,11 @@ case ${1:-} in test | console | browser) need npm "command -v npm" ;; esac
 if [ "${1:-}" = test ] || [ "${1:-}" = browser ]; then
     need chromium 'command -v "${CHROMIUM:-chromium}"'
     need fonts-liberation "test -d /usr/share/fonts/truetype/liberation"
+fi
+if [ "${1:-}" = bench ]; then
+    need iproute2 "command -v ip"
+    need nftables "command -v nft"
+    need postgresql "compgen -G '/usr/lib/postgresql/*/bin/postgres'"
 fi
 if [ "${1:-}" = moving ]; then
     need iproute2 "command -v ip"

@@ -56,7 +56,9 @@ buckets = "hot-standby"
 #[must_use]
 pub fn binary() -> PathBuf {
     let test = std::env::current_exe().expect("a test knows where it lies");
-    let folder = test.parent().and_then(std::path::Path::parent).expect("tests lie two folders deep");
+    // Tests lie in `deps`, and the bench lies beside the program.
+    let folder =
+        test.ancestors().skip(1).find(|folder| !folder.ends_with("deps")).expect("a file lies in a folder");
     let binary = folder.join("leasehold");
     assert!(binary.is_file(), "{} is missing: run `make build`", binary.display());
     binary

@@ -47,6 +47,10 @@ pub struct Setup {
     pub wrapped: Vec<(Node, Vec<OsString>)>,
     /// Further tables for the files.
     pub added: Added,
+    /// The frontends that run.
+    pub frontends: &'static [Side],
+    /// The program of store nodes and frontends, in place of the one that was built.
+    pub program: Option<PathBuf>,
 }
 
 /// Text that is put at the end of each kind of file.
@@ -71,6 +75,8 @@ impl Default for Setup {
             network: None,
             wrapped: Vec::new(),
             added: Added::default(),
+            frontends: &SIDES,
+            program: None,
         }
     }
 }
@@ -103,7 +109,8 @@ impl<'lab> Deployment<'lab> {
         fs::create_dir_all(&folder).context("cannot create the cluster's folder")?;
         Layout::new(lab, &folder, &setup)?.write()?;
         let mut deployment = Self { lab, setup, folder, running: BTreeMap::new() };
-        for node in Self::nodes() {
+        let frontends = deployment.setup.frontends;
+        for node in STORES.map(Node::Store).chain(frontends.iter().copied().map(Node::Frontend)) {
             deployment.run(node)?;
         }
         let mut last = String::new();
@@ -116,7 +123,7 @@ impl<'lab> Deployment<'lab> {
                 .ok())
         });
         applied.with_context(|| last.clone())?;
-        deployment.wait_serving(&SIDES)?;
+        deployment.wait_serving(frontends)?;
         Ok(deployment)
     }
 
@@ -152,7 +159,8 @@ impl<'lab> Deployment<'lab> {
         let file = self.folder.join(format!("{}.toml", name_of(node)?));
         let wrapper = self.setup.wrapped.iter().find(|(wrapped, _)| *wrapped == node);
         let mut words = wrapper.map(|(_, words)| words.clone()).unwrap_or_default();
-        words.extend([binary().into(), kind.into(), "-c".into(), file.into()]);
+        let program = self.setup.program.clone().unwrap_or_else(binary);
+        words.extend([program.into(), kind.into(), "-c".into(), file.into()]);
         words.extend(arguments.iter().map(OsString::from));
         self.running.insert(node, self.lab.spawn(node, &words)?);
         Ok(())

@@ -1,6 +1,6 @@
 //! Measures how long Replies take while the store is stopped or slow, and compares this with undisturbed service.
 //!
-//! Not part of the test run; start it with `scripts/bench.sh latency`. Disturbed and undisturbed times alternate within
+//! Not part of the test run; start it with `make bench-parts`. Disturbed and undisturbed times alternate within
 //! one run of the same processes and clients, so that changes of the machine affect all of them alike. Times are
 //! measured on the wire, from a client's message to its Reply, with the kernel's time stamps. The goal (FO-106) is that
 //! p50 and p99 are at most a quarter above those of undisturbed service. It is printed and not asserted, since it holds

@@ -6,6 +6,7 @@
 //! clients come at once.
 
 mod avalanche;
+mod canned;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -71,6 +72,9 @@ pub struct BenchCommand {
 enum Other {
     /// A whole network comes back at once, with the priorities of an overload and without.
     Avalanche(avalanche::AvalancheCommand),
+    /// Answers relayed messages without deciding anything: the limit of this machine. Not for real clients.
+    #[command(hide = true)]
+    Canned(canned::CannedCommand),
 }
 
 /// The figures of one part of one run.
@@ -87,8 +91,10 @@ struct Measurement {
 /// # Errors
 /// What prevented the bench, or a wrong answer.
 pub fn run(command: &BenchCommand) -> Result<(), Failure> {
-    if let Some(Other::Avalanche(command)) = &command.other {
-        return avalanche::run(command);
+    match &command.other {
+        Some(Other::Avalanche(command)) => return avalanche::run(command),
+        Some(Other::Canned(command)) => return canned::run(command),
+        None => {}
     }
     let folder = folder()?;
     let mut cluster = start_cluster(folder.path(), &["fe-a"], NETWORK, |_| Ok(()))?;
@@ -147,7 +153,7 @@ fn start_cluster(
 
 /// Each client gets a new lease. There are more clients than can have their turn.
 fn exchanges(command: &BenchCommand, cluster: &LocalCluster, seed: u64) -> Plan {
-    const CLIENTS_PER_SECOND_MAX: u64 = 60_000;
+    const CLIENTS_PER_SECOND_MAX: u64 = 150_000;
     let clients = (command.duration.as_secs() + 1) * CLIENTS_PER_SECOND_MAX;
     Plan {
         in_flight: Some(command.in_flight),

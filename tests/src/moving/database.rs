@@ -80,7 +80,8 @@ impl<'lab> Database<'lab> {
     }
 
     /// What Kea's file says of it.
-    pub(super) fn access(&self) -> Value {
+    #[must_use]
+    pub fn access(&self) -> Value {
         match self.kind {
             "mysql" => json!({ "type": "mysql", "name": "kea", "user": "root" }),
             _ => {
@@ -89,7 +90,11 @@ impl<'lab> Database<'lab> {
         }
     }
 
-    pub(super) fn run(&self, script: &str) -> Result<()> {
+    /// Runs a script of SQL.
+    ///
+    /// # Errors
+    /// When a statement fails.
+    pub fn run(&self, script: &str) -> Result<()> {
         self.run_in("kea", script)
     }
 

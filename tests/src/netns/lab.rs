@@ -248,6 +248,25 @@ impl Lab {
         self.bring_up(node, device)
     }
 
+    /// Joins each frontend to the relay by a cable of its own. A bridge would add its cost to every packet of a bench.
+    ///
+    /// # Errors
+    /// When the kernel refuses.
+    pub fn wire_to_relay(&self) -> Result<()> {
+        self.ip(Node::Relay, &["link", "del", "up0"])?;
+        for (side, device) in [(Side::A, "to-a"), (Side::B, "to-b")] {
+            let (node, server) = (Node::Frontend(side), self.near_address(side).to_string());
+            self.ip(node, &["link", "del", "eth0"])?;
+            let far_end = ["peer", "name", "eth0", "netns", &self.namespace(node)];
+            self.ip(Node::Relay, &[&["link", "add", device, "up", "type", "veth"], &far_end[..]].concat())?;
+            self.bring_up(node, "eth0")?;
+            self.ip(Node::Relay, &["addr", "add", "2001:db8:1::9/128", "dev", device, "nodad"])?;
+            self.ip(Node::Relay, &["route", "add", &server, "dev", device])?;
+            self.ip(node, &["route", "add", "2001:db8:2::/64", "via", "2001:db8:1::9"])?;
+        }
+        Ok(())
+    }
+
     /// Brings an interface up and sets its addresses, since the kernel drops them all when it goes down.
     pub(super) fn bring_up(&self, node: Node, device: &str) -> Result<()> {
         self.ip(node, &["link", "set", device, "up"])?;

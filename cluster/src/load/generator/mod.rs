@@ -214,8 +214,12 @@ impl Generator {
             let client = &self.clients[index];
             let deadline = client.next_deadline();
             if deadline > now {
-                // The deadline was postponed meanwhile.
-                if deadline < LocalTime::NEVER {
+                // The deadline was postponed meanwhile. One after the run would only make the heap slow.
+                let end = match self.stage {
+                    Stage::Running { until } => until + self.plan.grace,
+                    _ => LocalTime::NEVER,
+                };
+                if deadline < end {
                     self.scheduled[index] = deadline;
                     self.timers.push(Reverse((deadline, number)));
                 }

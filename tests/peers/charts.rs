@@ -1,0 +1,46 @@
+//! The medians as bar charts in SVG.
+
+use crate::figures::Figures;
+use crate::tables::number;
+
+const LABELS_WIDTH: f64 = 250.0;
+const BARS_WIDTH: f64 = 400.0;
+const ROW_HEIGHT: u32 = 26;
+
+/// File names and charts, of the figures that were measured.
+pub(crate) fn all(figures: &Figures) -> impl Iterator<Item = (&'static str, String)> {
+    let charts = [
+        ("bench-exchanges.svg", "New leases a second, four messages each", "exchanges.per_second"),
+        ("bench-renewals.svg", "Renewals a second", "renewals.per_second"),
+    ];
+    charts.into_iter().filter_map(|(file, title, figure)| Some((file, chart(figures, title, figure)?)))
+}
+
+fn chart(figures: &Figures, title: &str, figure: &str) -> Option<String> {
+    let named = figures.with(figure).into_iter();
+    let mut bars: Vec<(&str, f64)> =
+        named.filter_map(|name| Some((name, figures.median(name, figure)?))).collect();
+    bars.sort_by(|one, other| other.1.total_cmp(&one.1));
+    let longest = bars.first()?.1;
+    let (mut shapes, mut top) = (String::new(), ROW_HEIGHT + 12);
+    for (name, value) in bars {
+        let (width, line) = (value / longest * BARS_WIDTH, top + 14);
+        let colour = if name.starts_with("Leasehold") { "#1f6feb" } else { "#8c959f" };
+        let name = name.replace('&', "&amp;").replace('<', "&lt;");
+        shapes += &format!(
+            "<text x='{}' y='{line}' text-anchor='end'>{name}</text>\
+             <rect x='{LABELS_WIDTH}' y='{top}' width='{width:.1}' height='18' fill='{colour}'/>\
+             <text x='{:.1}' y='{line}'>{}</text>\n",
+            LABELS_WIDTH - 8.0,
+            LABELS_WIDTH + width + 6.0,
+            number(Some(value)),
+        );
+        top += ROW_HEIGHT;
+    }
+    Some(format!(
+        "<svg xmlns='http://www.w3.org/2000/svg' width='730' height='{}' role='img' font-family='sans-serif' font-size='13'>\n\
+         <title>{title}</title><rect width='100%' height='100%' fill='#fff'/>\n\
+         <text x='12' y='22' font-weight='bold'>{title}</text>\n{shapes}</svg>\n",
+        top + 6
+    ))
+}

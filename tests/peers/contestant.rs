@@ -1,0 +1,180 @@
+//! The servers that are measured, and how each is started. All give addresses of one /80.
+
+use std::ffi::OsString;
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::Result;
+use clap::ValueEnum;
+use leasehold_tests::cluster::binary;
+use leasehold_tests::debian;
+use leasehold_tests::interop::{Deployment, Setup};
+use leasehold_tests::moving::database::Database;
+use leasehold_tests::netns::{Lab, Node, Proc, Side, wait_until};
+
+use crate::generator::Generator;
+use crate::kea;
+
+pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+
+const NETWORK: &str = r#"
+[limits]
+messages_per_client = "unlimited"
+leases_per_link = "unlimited"
+
+[[link]]
+name = "lan"
+prefixes = ["2001:db8:1::/64"]
+
+[[link]]
+name = "far"
+prefixes = ["2001:db8:2::/64"]
+
+[[pool]]
+name = "addresses"
+link = "far"
+addresses = "2001:db8:2:0:1::/80"
+preferred_lifetime = "1h"
+valid_lifetime = "2h"
+POOL
+
+[[relationship]]
+name = "bench"
+primary = "fe-a"
+pools = ["addresses"]
+PARTNER
+"#;
+
+const DHCPD: &str = "
+default-lease-time 7200;
+preferred-lifetime 3600;
+dont-use-fsync true;
+subnet6 2001:db8:1::/64 { range6 2001:db8:1:0:1::/80; }
+subnet6 2001:db8:2::/64 { range6 2001:db8:2:0:1::/80; }
+";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Contestant {
+    Leasehold,
+    Kea,
+    Dhcpd,
+    LeaseholdPair,
+    KeaPair,
+    LeaseholdCommitWait,
+    KeaPostgresql,
+    Canned,
+}
+
+/// A contestant that serves. Its processes end with it.
+#[derive(Debug, Default)]
+pub(crate) struct Serving<'lab> {
+    pub(crate) cluster: Option<Deployment<'lab>>,
+    _processes: Vec<Proc>,
+    _database: Option<Database<'lab>>,
+}
+
+impl Contestant {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Leasehold => "Leasehold",
+            Self::Kea => "Kea, memfile",
+            Self::Dhcpd => "ISC dhcpd",
+            Self::LeaseholdPair => "Leasehold, two frontends",
+            Self::KeaPair => "Kea, hot standby",
+            Self::LeaseholdCommitWait => "Leasehold, commit_wait",
+            Self::KeaPostgresql => "Kea, PostgreSQL",
+            Self::Canned => "canned answers",
+        }
+    }
+
+    /// Its name with another `leasehold` program.
+    pub(crate) fn name_with(self, program: Option<&Path>) -> String {
+        let file = program.and_then(Path::file_name).map(|file| format!(" ({})", file.display()));
+        format!("{}{}", self.name(), file.unwrap_or_default())
+    }
+
+    pub(crate) fn is_leasehold(self) -> bool {
+        matches!(self, Self::Leasehold | Self::LeaseholdPair | Self::LeaseholdCommitWait)
+    }
+
+    /// The servers to which the relay sends each message.
+    pub(crate) fn sides(self) -> &'static [Side] {
+        if matches!(self, Self::LeaseholdPair | Self::KeaPair) { &[Side::A, Side::B] } else { &[Side::A] }
+    }
+
+    /// dhcpd does not answer a relay at another port than 547 (RFC 8357), so its clients are on its own link.
+    pub(crate) fn generator(self, lab: &Lab) -> Generator<'_> {
+        Generator { lab, sides: self.sides(), is_relay: self != Self::Dhcpd }
+    }
+
+    pub(crate) fn start<'lab>(self, lab: &'lab Lab, program: Option<&Path>) -> Result<Serving<'lab>> {
+        lab.wire_to_relay()?;
+        let (mut cluster, mut database) = (None, None);
+        let processes = match self {
+            Self::Leasehold | Self::LeaseholdPair | Self::LeaseholdCommitWait => {
+                cluster = Some(self.cluster(lab, program)?);
+                Vec::new()
+            }
+            Self::Kea => kea::alone(lab, None)?,
+            Self::KeaPair => kea::pair(lab)?,
+            Self::KeaPostgresql => {
+                let database = database.insert(Database::start(lab, "postgresql")?);
+                database.run("ALTER ROLE kea SET synchronous_commit = on")?;
+                kea::alone(lab, Some(database.access()))?
+            }
+            Self::Dhcpd => vec![dhcpd(lab)?],
+            Self::Canned => {
+                let mut words = vec![binary().into_os_string()];
+                words.extend(["bench", "canned", "--listen", "[::]:547"].map(OsString::from));
+                vec![started(lab, Side::A, &words, "canned answers")?]
+            }
+        };
+        Ok(Serving { cluster, _processes: processes, _database: database })
+    }
+
+    fn cluster<'lab>(self, lab: &'lab Lab, program: Option<&Path>) -> Result<Deployment<'lab>> {
+        let pool = if self == Self::LeaseholdCommitWait { "commit_wait = \"500ms\"" } else { "" };
+        let partner =
+            if self == Self::LeaseholdPair { "secondary = \"fe-b\"\nbuckets = \"hot-standby\"" } else { "" };
+        let network = Some(NETWORK.replace("POOL", pool).replace("PARTNER", partner));
+        let program = program.map(Path::to_owned);
+        Deployment::start_with(lab, Setup { network, frontends: self.sides(), program, ..Setup::default() })
+    }
+}
+
+impl Serving<'_> {
+    /// Waits until Leasehold's store has all leases, so that its work on them counts.
+    pub(crate) fn settle(&self) -> Result<()> {
+        let Some(cluster) = &self.cluster else { return Ok(()) };
+        wait_until("the store to have all leases", PATIENCE, || Ok((untold(cluster)? == 0.0).then_some(())))
+    }
+}
+
+/// How many updates the store lacks, by the frontends' last heartbeats.
+pub(crate) fn untold(cluster: &Deployment<'_>) -> Result<f64> {
+    let frontends = cluster.admin(&["frontends"])?;
+    Ok(frontends
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|frontend| frontend["dirty_leases"].as_f64())
+        .sum())
+}
+
+pub(crate) fn started(lab: &Lab, side: Side, words: &[OsString], ready: &str) -> Result<Proc> {
+    let mut process = lab.spawn(Node::Frontend(side), words)?;
+    process.wait_output(ready, PATIENCE)?;
+    Ok(process)
+}
+
+/// It logs each message, which cannot be switched off. `-q -f` leaves that to a syslog, and the lab has none.
+fn dhcpd(lab: &Lab) -> Result<Proc> {
+    let (file, leases) = (lab.folder().join("dhcpd6.conf"), lab.folder().join("dhcpd6.leases"));
+    fs::write(&file, DHCPD)?;
+    fs::write(&leases, "")?;
+    let mut words = debian::program("dhcpd")?.words();
+    words.extend(["-6", "-q", "-f", "--no-pid", "eth0", "-cf"].map(OsString::from));
+    words.extend([file.into(), "-lf".into(), leases.into()]);
+    lab.spawn(Node::Frontend(Side::A), &words)
+}

@@ -1,0 +1,49 @@
+//! All that was measured: by contestant and figure, one value for each round.
+
+use serde::Serialize;
+use std::collections::BTreeMap;
+
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct Figures {
+    /// In the order in which they were first measured.
+    contestants: Vec<Series>,
+}
+
+#[derive(Debug, Serialize)]
+struct Series {
+    name: String,
+    rounds: BTreeMap<String, Vec<f64>>,
+}
+
+impl Figures {
+    pub(crate) fn note(&mut self, name: &str, figure: &str, value: f64) {
+        if self.series(name).is_none() {
+            self.contestants.push(Series { name: name.to_owned(), rounds: BTreeMap::new() });
+        }
+        for series in self.contestants.iter_mut().filter(|series| series.name == name) {
+            series.rounds.entry(figure.to_owned()).or_default().push(value);
+        }
+    }
+
+    fn series(&self, name: &str) -> Option<&Series> {
+        self.contestants.iter().find(|series| series.name == name)
+    }
+
+    /// The contestants that have this figure.
+    pub(crate) fn with(&self, figure: &str) -> Vec<&str> {
+        let have = self.contestants.iter().filter(|series| series.rounds.contains_key(figure));
+        have.map(|series| series.name.as_str()).collect()
+    }
+
+    pub(crate) fn median(&self, name: &str, figure: &str) -> Option<f64> {
+        let mut values = self.series(name)?.rounds.get(figure)?.clone();
+        values.sort_by(f64::total_cmp);
+        let last = values.len().checked_sub(1)?;
+        Some(f64::midpoint(values[last / 2], values[last.div_ceil(2)]))
+    }
+
+    /// The median of one contestant, divided by that of another.
+    pub(crate) fn ratio(&self, name: &str, other: &str, figure: &str) -> Option<f64> {
+        Some(self.median(name, figure)? / self.median(other, figure)?)
+    }
+}

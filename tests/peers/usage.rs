@@ -1,0 +1,61 @@
+//! The processor time and the memory of all processes that this one has started, from `/proc`.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::time::Duration;
+
+use leasehold::load::cpu::cpu_time;
+
+/// What one process has used so far.
+#[derive(Debug)]
+pub(crate) struct Used {
+    /// `frontend` and `store` for those of Leasehold, and `other` for the rest.
+    pub(crate) kind: &'static str,
+    pub(crate) cpu: Duration,
+    pub(crate) resident_octets: f64,
+}
+
+/// By process id.
+pub(crate) type Usage = BTreeMap<u32, Used>;
+
+pub(crate) fn now() -> Usage {
+    let (mut usage, mut open) = (Usage::new(), children(std::process::id()));
+    while let Some(pid) = open.pop() {
+        open.extend(children(pid));
+        // It may have ended meanwhile.
+        usage.extend(used(pid).map(|used| (pid, used)));
+    }
+    usage
+}
+
+/// The seconds of processor time between two readings, of one kind or of all.
+pub(crate) fn cpu_seconds(before: &Usage, after: &Usage, kind: Option<&str>) -> f64 {
+    let chosen = after.iter().filter(|(_, used)| kind.is_none_or(|kind| kind == used.kind));
+    let since = |(pid, used): (&u32, &Used)| {
+        used.cpu.saturating_sub(before.get(pid).map_or(Duration::ZERO, |used| used.cpu))
+    };
+    chosen.map(since).sum::<Duration>().as_secs_f64()
+}
+
+/// The memory of the largest process of a kind.
+pub(crate) fn resident_octets(usage: &Usage, kind: &str) -> f64 {
+    usage.values().filter(|used| used.kind == kind).map(|used| used.resident_octets).fold(0.0, f64::max)
+}
+
+fn children(parent: u32) -> Vec<u32> {
+    let pids = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let pids = pids.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    pids.filter(|pid| status(*pid, "PPid:") == Some(parent)).collect()
+}
+
+fn status(pid: u32, key: &str) -> Option<u32> {
+    let text = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    text.lines().find_map(|line| line.strip_prefix(key))?.split_whitespace().next()?.parse().ok()
+}
+
+fn used(pid: u32) -> Option<Used> {
+    let words = fs::read_to_string(format!("/proc/{pid}/cmdline")).ok()?;
+    let kind = ["frontend", "store"].into_iter().find(|kind| words.split('\0').nth(1) == Some(kind));
+    let resident_octets = f64::from(status(pid, "VmRSS:")?) * 1024.0;
+    Some(Used { kind: kind.unwrap_or("other"), cpu: cpu_time(pid).ok()?.used, resident_octets })
+}
