@@ -119,7 +119,7 @@ pub struct NodeConfig {
     pub snapshot_every_entries: u64,
     /// How many entries before the last snapshot are kept, for followers that are a little behind.
     pub keep_entries: u64,
-    /// If entries are large, fewer are kept: those of this many bytes, and at most twice as many.
+    /// If entries are large, fewer are kept: those of this many bytes. The log is purged at twice as many.
     pub keep_bytes: usize,
     /// Limits on the memory of the databases.
     pub limits: DiskLimits,

@@ -1,7 +1,7 @@
 //! Which nodes take a snapshot from here, or catch up after one.
 //!
 //! Owns: whether this node may make its next snapshot. Does not know: how a snapshot is sent (`transfer`). Why: after
-//! each snapshot, openraft removes older entries from the log. A node that is still taking the snapshot before needs
+//! each snapshot, `trim` removes older entries from the log. A node that is still taking the snapshot before needs
 //! these entries next. Without them it would get one snapshot after the other, as long as the cluster is busy.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -152,11 +152,13 @@ impl LogStore {
         keep_bytes: usize,
     ) -> Result<OpenedLog, OpenLogError> {
         let (mark_file, mark) = SyncedMarkFile::open(&folder.synced_mark())?;
-        let checked = log_check::check(&db, mark)?;
+        let mut lengths = Lengths::default();
+        let checked = log_check::check(&db, mark, |index, bytes| lengths.appended(index, bytes, keep_bytes))?;
         let memory = Arc::new(Mutex::new(Memory {
             vote: checked.vote,
             purged: checked.purged,
             last: checked.last,
+            lengths,
             ..Memory::default()
         }));
         let mark = SyncedMark {

@@ -34,7 +34,13 @@ pub(crate) struct Checked {
 }
 
 /// Reads and checks the whole log.
-pub(crate) fn check(db: &LogDb, mark: SyncedMark) -> Result<Checked, OpenLogError> {
+///
+/// `seen` gets the index and the size of each entry.
+pub(crate) fn check(
+    db: &LogDb,
+    mark: SyncedMark,
+    mut seen: impl FnMut(u64, usize),
+) -> Result<Checked, OpenLogError> {
     let damage = |what: String| LogDamage { path: db.path().to_owned(), what };
     let vote = match db.vote()? {
         None => None,
@@ -70,6 +76,7 @@ pub(crate) fn check(db: &LogDb, mark: SyncedMark) -> Result<Checked, OpenLogErro
             }
             Ok(entry) => {
                 last = Some(entry.log_id);
+                seen(index, value.len());
                 None
             }
         };

@@ -14,7 +14,7 @@ use super::replicated::Replicated;
 /// The time between two checks.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Where the last two lengths end. Entries from before this process count as part of the first one.
+/// Where the last two lengths end.
 #[derive(Debug, Default)]
 pub(super) struct Lengths {
     bytes_since_end: usize,

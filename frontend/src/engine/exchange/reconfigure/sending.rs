@@ -133,7 +133,8 @@ impl<S: ReplySink> Desk<'_, S> {
             self.exchange.reconfigures.left.pop_front_if(|(due, ..)| *due <= now)
         {
             let falls_to_me = self.leases.acceptor(asked.prefix).is_some_and(|acceptor| {
-                !has_renewed(&asked, &acceptor)
+                // Whatever it was asked for: a client that has extended its lease since has the present options.
+                acceptor.contact <= asked.contact
                     && location_of(topology, &acceptor).is_some_and(|at| self.is_mine_to_ask(at, &acceptor))
             });
             let clients = &mut self.exchange.reconfigures.clients;
@@ -164,7 +165,9 @@ impl<S: ReplySink> Desk<'_, S> {
         let acceptor = acceptor.filter(|acceptor| acceptor.binding.duid == asked.duid);
         let Some(acceptor) = acceptor else { return Sending::Gone };
         let Some(location) = location_of(topology, &acceptor) else { return Sending::Gone };
-        if has_renewed(asked, &acceptor) {
+        // The partner may have heard the client and this frontend not. The record shows it: the client sent a Renew,
+        // or another message that extended the lease.
+        if asked.message == ReconfigureMessage::Renew && acceptor.contact > asked.contact {
             return Sending::Heard;
         }
         if asked.is_exhausted() {
@@ -187,12 +190,6 @@ impl<S: ReplySink> Desk<'_, S> {
         self.replies.commit(to);
         Sending::Sent
     }
-}
-
-/// The partner may have heard the client and this frontend not. The record shows it: the client sent a Renew, or another
-/// message that extended the lease.
-fn has_renewed(asked: &AskedClient, acceptor: &Acceptor<'_>) -> bool {
-    asked.message == ReconfigureMessage::Renew && acceptor.contact > asked.contact
 }
 
 /// `None` if the lease is not of a relationship of this frontend, or its link does not use Reconfigure.

@@ -50,11 +50,13 @@ fn the_first_update_is_told_at_once_and_later_ones_within_25_ms() {
 
 #[test]
 fn what_is_gathered_is_told_when_the_partner_may_take_over() {
-    let mut lab = lab(0, 1024);
-    request(&mut lab, 0..3);
-    assert_eq!(batches(&lab), [1]);
-    lab.liveness("fe-b", true);
-    assert_eq!(batches(&lab), [1, 2]);
+    for commit_wait_ms in [0, 200] {
+        let mut lab = lab(commit_wait_ms, 1024);
+        request(&mut lab, 0..3);
+        assert_eq!(batches(&lab), [1]);
+        lab.liveness("fe-b", true);
+        assert_eq!(batches(&lab), [1, 2]);
+    }
 }
 
 #[test]

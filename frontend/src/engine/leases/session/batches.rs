@@ -45,8 +45,8 @@ pub(super) struct Batches {
     /// The store has decided all updates below this position in the queue.
     decided_before: u64,
     last_sent: Option<LocalTime>,
-    /// How long after that further updates wait for more.
-    gather_for: Duration,
+    /// How long after that further updates wait for more. `None`: nothing waits.
+    gather_for: Option<Duration>,
     /// Answers to batches below this number prove nothing about time: they were sent before a jump of the clock was
     /// noticed.
     fresh_from: UpdateSeq,
@@ -60,7 +60,7 @@ impl Default for Batches {
             in_flight: VecDeque::new(),
             decided_before: 0,
             last_sent: None,
-            gather_for: Duration::ZERO,
+            gather_for: None,
             fresh_from: first,
         }
     }
@@ -121,7 +121,7 @@ impl Session {
 
     /// Has the waiting updates told without a further wait.
     pub(in crate::engine::leases) fn stop_gathering(&mut self) {
-        self.batches.gather_for = Duration::ZERO;
+        self.batches.gather_for = None;
     }
 
     fn is_window_full(&self) -> bool {
@@ -131,7 +131,8 @@ impl Session {
     fn sent(&mut self, now: LocalTime, batch: Arc<SessionBatch>, told_before: u64) {
         self.batches.next = self.batches.next.next();
         self.batches.last_sent = Some(now);
-        self.batches.gather_for = GATHER_FOR_EACH * u32::try_from(batch.updates.len()).unwrap_or(u32::MAX);
+        self.batches.gather_for =
+            Some(GATHER_FOR_EACH * u32::try_from(batch.updates.len()).unwrap_or(u32::MAX));
         self.events.acknowledged = self.events.acknowledged.max(batch.acked_index);
         if batch.closing {
             self.stop = Stop::Closing;
@@ -214,13 +215,12 @@ impl Leases {
     /// When the waiting updates are due. After a quiet while, that is at once.
     fn tell_at(&self) -> Option<LocalTime> {
         let batches = &self.session.batches;
-        let gather = if self.dirty.len() >= self.limits.updates_per_batch_max {
-            Duration::ZERO
-        } else if self.dirty.is_awaited() {
+        let gather = match batches.gather_for.filter(|_| self.dirty.len() < self.limits.updates_per_batch_max)
+        {
+            Some(gather) if !self.dirty.is_awaited() => gather,
             // Replies wait. They lose less time in one batch after the next answer than in many small ones before it.
-            if batches.in_flight.is_empty() { Duration::ZERO } else { GATHER_AWAITED_MAX }
-        } else {
-            batches.gather_for
+            Some(_) if !batches.in_flight.is_empty() => GATHER_AWAITED_MAX,
+            _ => Duration::ZERO,
         };
         let due = batches.last_sent.map_or(LocalTime::ZERO, |at| at + gather.min(self.limits.gather_max));
         (!self.dirty.is_empty()).then_some(due)
