@@ -58,12 +58,16 @@ impl Second {
     }
 }
 
-/// One message must not say two things of one lease.
-fn last_of_each(changes: &[HeldLease]) -> Vec<HeldLease> {
-    let is_last = |(at, lease): &(usize, &HeldLease)| {
-        changes[at + 1..].iter().all(|later| later.prefix != lease.prefix)
-    };
-    changes.iter().enumerate().filter(is_last).map(|(_, lease)| lease.clone()).collect()
+/// The changes of each message. One message must not say two things of one lease, so the second one begins another.
+pub(super) fn messages(changes: &[HeldLease]) -> impl Iterator<Item = &[HeldLease]> {
+    clients(changes).flat_map(|mut rest| {
+        std::iter::from_fn(move || {
+            let is_repeated =
+                |at: &usize| rest[..*at].iter().any(|earlier| earlier.prefix == rest[*at].prefix);
+            let len = (0..rest.len()).find(is_repeated).unwrap_or(rest.len());
+            rest.split_off(..len).filter(|message| !message.is_empty())
+        })
+    })
 }
 
 /// Returns when the stream has ended, and the connection is to be closed.
@@ -105,9 +109,8 @@ pub(super) async fn stream(
     loop {
         present_secs = present_secs.or(piece.is_latest.then_some(piece.unix_ms / 1000));
         if let Some(over) = second.take(piece) {
-            let mut all = clients(&over.unsent).peekable();
-            while let Some(changes) = all.next() {
-                let client = &last_of_each(changes);
+            let mut all = messages(&over.unsent).peekable();
+            while let Some(client) = all.next() {
                 let unix_secs = if all.peek().is_some() {
                     over.unix_secs
                 } else {

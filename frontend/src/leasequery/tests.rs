@@ -1,9 +1,9 @@
 //! Queries that cannot be answered, and the seconds of an active one. `tests/tests/neighbours` asks real frontends.
 
-use leasehold_proto::v1::{HeldLease, LeasePiece};
+use leasehold_proto::v1::{HeldLease, LeasePiece, Prefix};
 use proptest::prelude::*;
 
-use super::active::Second;
+use super::active::{Second, messages};
 use super::query::Query;
 
 fn option(code: u16, data: &[u8]) -> Vec<u8> {
@@ -56,6 +56,17 @@ fn lq_14_the_changes_of_a_second_are_sent_once_the_log_has_left_it() {
     let sent = [(5100, 2), (5999, 1), (6000, 4), (9000, 0), (10_000, 0)]
         .map(|(unix_ms, count)| take(unix_ms, count));
     assert_eq!(sent, [None, None, Some((5, 3)), Some((6, 4)), None]);
+}
+
+#[test]
+fn lq_13_a_lease_that_is_given_and_ended_within_a_second_is_told_twice() {
+    let change = |(client, length_bits): (u8, u32)| HeldLease {
+        duid: vec![client],
+        prefix: Some(Prefix { address: vec![client; 16], length_bits }),
+        ..HeldLease::default()
+    };
+    let changes = [(1, 56), (1, 128), (1, 56), (2, 128), (2, 56)].map(change);
+    assert_eq!(messages(&changes).collect::<Vec<_>>(), [&changes[..2], &changes[2..3], &changes[3..]]);
 }
 
 proptest! {
