@@ -16,7 +16,8 @@ use leasehold_tests::netns::{Lab, Node, Proc, Side, wait_until};
 use crate::generator::Generator;
 use crate::kea;
 
-pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+/// Enough for a restart with ten million leases.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(300);
 
 const NETWORK: &str = r#"
 [limits]
@@ -113,7 +114,7 @@ impl Contestant {
         let (mut cluster, mut database) = (None, None);
         let processes = match self {
             Self::Leasehold | Self::LeaseholdPair | Self::LeaseholdCommitWait => {
-                cluster = Some(self.cluster(lab, program)?);
+                cluster = Some(Deployment::start_with(lab, self.setup(program))?);
                 Vec::new()
             }
             Self::Kea => kea::alone(lab, None)?,
@@ -133,13 +134,13 @@ impl Contestant {
         Ok(Serving { cluster, _processes: processes, _database: database })
     }
 
-    fn cluster<'lab>(self, lab: &'lab Lab, program: Option<&Path>) -> Result<Deployment<'lab>> {
+    pub(crate) fn setup(self, program: Option<&Path>) -> Setup {
         let pool = if self == Self::LeaseholdCommitWait { "commit_wait = \"500ms\"" } else { "" };
         let partner =
             if self == Self::LeaseholdPair { "secondary = \"fe-b\"\nbuckets = \"hot-standby\"" } else { "" };
         let network = Some(NETWORK.replace("POOL", pool).replace("PARTNER", partner));
         let program = program.map(Path::to_owned);
-        Deployment::start_with(lab, Setup { network, frontends: self.sides(), program, ..Setup::default() })
+        Setup { network, frontends: self.sides(), program, ..Setup::default() }
     }
 }
 

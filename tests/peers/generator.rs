@@ -115,7 +115,7 @@ impl Generator<'_> {
             duration: PATIENCE,
             grace: Duration::ZERO,
             seed,
-            ..Plan::relayed(self.servers(), self.lab.relay_link_address(), 24_000)
+            ..Plan::relayed(self.servers(), self.lab.relay_link_address(), 60_000)
         };
         if !self.is_relay {
             let interface_index = self.lab.inside(Node::Relay, || nix::net::if_::if_nametoindex(CABLE))??;
@@ -123,7 +123,7 @@ impl Generator<'_> {
         }
         let run = self.lab.inside(Node::Relay, || Run::start(plan))??;
         let served =
-            wait_until("a lease", PATIENCE / 2, || Ok((run.snapshot().leases_given > 0).then(Instant::now)));
+            wait_until("a lease", PATIENCE, || Ok((run.snapshot().leases_given > 0).then(Instant::now)));
         run.finish_early();
         run.join()?;
         served

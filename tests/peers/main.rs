@@ -1,11 +1,12 @@
 //! `make bench`: Leasehold beside Kea, ISC dhcpd and canned answers, on one machine in one run.
 //!
 //! In each round every [`Contestant`] starts anew, in network namespaces of its own, and gets the same load. So a busy
-//! hour of the machine hits all of them alike. [`rates`] measures that, and [`scale`] what many leases cost Leasehold.
-//! The figures are printed as tables, and saved as JSON and as charts.
+//! hour of the machine hits all of them alike. [`rates`] measures that, [`cores`] what a second core gains, and
+//! [`scale`] what many leases cost Leasehold. The figures are printed as tables, and saved as JSON and as charts.
 
 mod charts;
 mod contestant;
+mod cores;
 mod figures;
 mod generator;
 mod kea;
@@ -38,7 +39,10 @@ struct Options {
     /// Another `leasehold` program, to be measured beside the one that was built. May be repeated.
     #[arg(long, value_name = "FILE")]
     other: Vec<PathBuf>,
-    /// Leases of the rounds at scale. A million take 3 GiB.
+    /// Rounds in which a frontend answers a burst without a thread that sends, and with one.
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(0..=100))]
+    core_rounds: u32,
+    /// Leases of the rounds at scale. Each million takes 2 GiB.
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(100_000..))]
     leases: u32,
     /// Rounds at scale.
@@ -58,8 +62,9 @@ fn main() -> Result<()> {
     };
     let mut figures = Figures::default();
     // What was measured before a failure is still worth its tables.
-    let measured =
-        rates::measure(&options, &mut figures).and_then(|()| scale::measure(&options, &mut figures));
+    let measured = [rates::measure, cores::measure, scale::measure]
+        .into_iter()
+        .try_for_each(|measure| measure(&options, &mut figures));
     let tables = tables::all(&figures);
     println!("{tables}");
     save("figures.json", &serde_json::to_string_pretty(&figures)?)?;

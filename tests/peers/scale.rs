@@ -64,7 +64,7 @@ fn one(lab: &Lab, program: Option<&Path>, options: &Options, figures: &mut Figur
     let began = Instant::now();
     cluster.run(FRONTEND)?;
     note("scale.fresh_frontend_first_lease_s", (generator.first_lease(5)? - began).as_secs_f64());
-    cluster.wait_serving(&[Side::A])?;
+    wait_loaded(cluster)?;
     note("scale.fresh_frontend_loaded_s", began.elapsed().as_secs_f64());
 
     let all = || Deployment::nodes().filter(|node| *node != Node::Frontend(Side::B));
@@ -72,10 +72,15 @@ fn one(lab: &Lab, program: Option<&Path>, options: &Options, figures: &mut Figur
     let began = Instant::now();
     all().try_for_each(|node| cluster.run(node))?;
     note("scale.restart_first_lease_s", (generator.first_lease(6)? - began).as_secs_f64());
-    cluster.wait_serving(&[Side::A])?;
+    wait_loaded(cluster)?;
 
     note("scale.committed_per_second", backlog(&generator, cluster)?);
     Ok(())
+}
+
+/// A deployment's own patience is too short for many millions of leases.
+fn wait_loaded(cluster: &Deployment<'_>) -> Result<()> {
+    wait_until("the frontend to load all leases", PATIENCE, || Ok(cluster.wait_serving(&[Side::A]).ok()))
 }
 
 fn leases(serving: &Serving<'_>) -> Result<f64> {

@@ -9,6 +9,7 @@ pub(crate) fn all(figures: &Figures) -> String {
         of_load(figures, "renewals", "renewals"),
         of_load(figures, "light", "new leases at half of Kea's rate"),
         of_perfdhcp(figures),
+        of_cores(figures),
         of_scale(figures),
         ratios(figures),
     ];
@@ -76,6 +77,15 @@ fn of_perfdhcp(figures: &Figures) -> Option<String> {
         &["new leases by perfdhcp", "offered a second", "given a second"],
         figures.with(rate).into_iter().map(row),
     )
+}
+
+fn of_cores(figures: &Figures) -> Option<String> {
+    let rate = "burst.per_second";
+    let row = |name: &str| {
+        let values = [figures.median(name, rate), figures.ratio(name, &crate::cores::name(0), rate)];
+        [name.to_owned()].into_iter().chain(values.map(number)).collect()
+    };
+    table(&["a burst of Solicits", "answers a second", "ratio"], figures.with(rate).into_iter().map(row))
 }
 
 fn of_scale(figures: &Figures) -> Option<String> {

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use clap::Args;
 use leasehold_frontend::codec::wire::{msg, opt};
 use leasehold_frontend::io::{
-    InterfaceTable, Outbox, PacketHandler, PacketLoop, Received, ReplyPath, ServerSocket, SocketConfig, Waker,
+    InterfaceTable, Outbox, PacketHandler, PacketLoop, Received, ReplyPath, SendLimit, ServerSocket,
+    SocketConfig, Waker,
 };
 use leasehold_proto::time::LocalTime;
 
@@ -38,6 +39,7 @@ pub(super) fn run(command: &CannedCommand) -> Result<(), Failure> {
             waker: Waker::new()?,
             stats: Arc::default(),
             admission: None,
+            send_threads: 0,
         };
         output::print(format_args!("canned answers at {}", command.listen))
             .map_err(|failure| failure.message)?;
@@ -112,8 +114,8 @@ impl PacketHandler for Canned {
 
     fn turn(&mut self, _now: LocalTime, _out: &mut Outbox) {}
 
-    fn may_send(&mut self, _now: LocalTime) -> bool {
-        true
+    fn send_limit(&self) -> SendLimit {
+        SendLimit::NONE
     }
 
     fn next_deadline(&self) -> Option<LocalTime> {

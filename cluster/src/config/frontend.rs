@@ -33,6 +33,9 @@ pub(crate) const SOCKET_PATH_MAX: usize = 107;
 const RECEIVE_BUFFER_LEN_MIN: u64 = 64 << 10;
 const RECEIVE_BUFFER_LEN_MAX: u64 = 1 << 30;
 
+/// Far more than one engine can keep busy.
+const SEND_THREADS_MAX: u64 = 16;
+
 /// The content of a frontend's file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FrontendFile {
@@ -194,6 +197,8 @@ fn read_overload(root: &mut Table<'_>) -> Overload {
     if let Some(len) = buffer.and_then(|len| usize::try_from(len.value).ok()) {
         config.receive_buffer_len = len;
     }
+    let threads = table.number("send_threads", 0, SEND_THREADS_MAX);
+    config.send_threads = threads.and_then(|threads| u8::try_from(threads.value).ok());
     table.done();
     config
 }

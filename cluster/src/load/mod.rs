@@ -111,6 +111,7 @@ impl Run {
             stats: Arc::clone(&packets),
             // Answers are taken in the order in which they arrive.
             admission: None,
+            send_threads: 0,
         };
         let generator = Generator::new(plan, Arc::clone(&progress), waker);
         Ok(Self { thread: packet_loop.spawn(generator)?, progress, packets })

@@ -19,7 +19,7 @@
 //! 1. [`Engine::woke`] and [`Engine::batch_begin`].
 //! 2. Any number of calls of `handle`, `apply` and `turn`, each of which may put replies into the sink.
 //! 3. `drain`, so that every update is queued before its Reply leaves (R4).
-//! 4. Right before the replies are sent, the clock is read and [`Engine::may_send`] is called. If it returns false,
+//! 4. Right before the replies are sent, the clock is read again. If [`Engine::send_before`] has come,
 //!    all of these replies are dropped.
 
 pub mod admission;
@@ -349,14 +349,14 @@ impl Engine {
         self.leases.batch_begin(now);
     }
 
-    /// Whether the replies of this batch may still be sent (R4). Read `now` right before sending. Report dropped
-    /// replies by [`Engine::dropped_unsent`].
+    /// The replies of this batch may be sent only before this moment (R4). Read the clock right before sending. Report
+    /// dropped replies by [`Engine::dropped_unsent`].
     #[must_use]
-    pub fn may_send(&self, now: LocalTime) -> bool {
-        self.leases.may_send(now)
+    pub fn send_before(&self) -> LocalTime {
+        self.leases.send_before()
     }
 
-    /// Counts replies that were dropped because [`Engine::may_send`] returned false.
+    /// Counts replies that were dropped because [`Engine::send_before`] had come.
     pub fn dropped_unsent(&mut self, replies: u64) {
         self.counters.discards[Discard::SentTooLate.index()] += replies;
     }

@@ -3,11 +3,10 @@
 //! Owns the order of these steps, and the thread. Does not know what a packet means: the [`PacketHandler`] decides
 //! everything. In: datagrams, wake-ups, deadlines. Out: the handler's replies, counters.
 //!
-//! One round: wait (socket, wake-up, deadline) -> receive -> `handle` each -> `turn` -> `may_send` with a fresh clock
-//! before every call of send -> send. While datagrams wait, in the socket or in the admission queue, the next round
-//! starts without waiting. `receiver` decides what a round receives, and in which order it is handled. Invariants: a
-//! full socket cannot delay a wake-up or a deadline for longer than one bounded round; each reply is tried once; in
-//! steady state nothing here allocates.
+//! One round: wait (socket, wake-up, deadline) -> receive -> `handle` each -> `turn` -> send. While datagrams wait, in
+//! the socket or in the admission queue, the next round starts without waiting. `receiver` decides what a round
+//! receives, and in which order it is handled; `senders` decides which thread sends. Invariants: a full socket cannot
+//! delay a wake-up or a deadline for longer than one bounded round; in steady state nothing here allocates.
 
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -23,7 +22,7 @@ use super::interface_table::InterfaceTable;
 use super::outbox::Outbox;
 use super::receive::Received;
 use super::receiver::Receiver;
-use super::send::SendBatch;
+use super::senders::{Round, SendLimit, Senders};
 use super::socket::ServerSocket;
 use super::stats::{PacketStats, add};
 use super::waker::Waker;
@@ -32,10 +31,6 @@ use crate::engine::admission::Bounds;
 /// The longest wait. Why: the kernel's timeouts do not count while the machine is suspended, but deadlines do. Without
 /// this limit, a deadline would come late by the time of the suspend.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-
-/// How long a full send buffer may delay the loop, once per round. Why: this is far below the guard's part for sending
-/// (R4), and far above what a working interface needs to empty the buffer.
-const SEND_WAIT_MAX: Duration = Duration::from_millis(20);
 
 /// What the packet thread calls. The owner of the engine implements it.
 pub trait PacketHandler: Send {
@@ -46,9 +41,8 @@ pub trait PacketHandler: Send {
     /// before replies are sent. Here the handler applies messages of the session and passes waiting updates on.
     fn turn(&mut self, now: LocalTime, out: &mut Outbox);
 
-    /// The last check just before replies are sent (R4, the time allowed for sending), with a clock read at that
-    /// moment. `false` drops and counts all replies of the round that were not sent yet.
-    fn may_send(&mut self, now: LocalTime) -> bool;
+    /// Until when the replies of this round may be sent; asked after `turn`. Later ones are dropped and counted.
+    fn send_limit(&self) -> SendLimit;
 
     /// When `turn` must be called next even if no packet comes. A time in the past means at once.
     fn next_deadline(&self) -> Option<LocalTime>;
@@ -71,6 +65,12 @@ pub enum PacketLoopError {
     Panicked(String),
 }
 
+impl PacketLoopError {
+    pub(super) fn start(error: &std::io::Error) -> Self {
+        Self::Start(Errno::from_raw(error.raw_os_error().unwrap_or(0)))
+    }
+}
+
 /// Everything that the loop needs except its handler.
 #[derive(Clone, Debug)]
 pub struct PacketLoop {
@@ -85,6 +85,8 @@ pub struct PacketLoop {
     /// The limits on waiting datagrams, and the key of the queue's hashes. If more come in than can be handled, they
     /// are handled by rank. `None` handles datagrams in the order of their arrival, whatever waits in the socket.
     pub admission: Option<([u8; 16], Bounds)>,
+    /// How many further threads send replies while datagrams wait.
+    pub send_threads: u8,
 }
 
 impl PacketLoop {
@@ -100,36 +102,30 @@ impl PacketLoop {
         let thread = std::thread::Builder::new()
             .name("packets".to_owned())
             .spawn(move || self.run(&mut handler).map(|()| handler))
-            .map_err(|e| PacketLoopError::Start(Errno::from_raw(e.raw_os_error().unwrap_or(0))))?;
+            .map_err(|error| PacketLoopError::start(&error))?;
         Ok(PacketThread { thread, waker })
     }
 
-    /// Runs the loop in the calling thread until [`Waker::stop`]. The replies of the present round are still sent.
+    /// Runs the loop in the calling thread until [`Waker::stop`]. The replies of the present round are still sent, and
+    /// nothing is sent after the return (R6).
     ///
     /// # Errors
-    /// The socket is broken. A panic of the handler is passed on.
+    /// The socket is broken, or a thread cannot be started. A panic of the handler is passed on.
     pub fn run<H: PacketHandler>(&self, handler: &mut H) -> Result<(), PacketLoopError> {
-        let mut receiver = Receiver::new(self);
-        let mut sender = SendBatch::new();
-        let mut out = Outbox::new();
-        let mut socket_ready = false;
-        while !self.waker.is_stopping() {
-            if !socket_ready && !receiver.is_behind() {
-                socket_ready = self.wait(handler.next_deadline())?;
+        std::thread::scope(|scope| {
+            let mut receiver = Receiver::new(self);
+            let mut senders = Senders::start(self, scope)?;
+            let mut round = Round::new();
+            let mut more_waits = false;
+            while !self.waker.is_stopping() {
+                if more_waits || self.wait(handler.next_deadline())? {
+                    more_waits = receiver.round(handler, &mut round)? || receiver.is_behind();
+                }
+                handler.turn(clock::now(), &mut round.out);
+                senders.send(&mut round, handler.send_limit(), more_waits);
             }
-            if socket_ready || receiver.is_behind() {
-                socket_ready = receiver.round(handler, &mut out)?;
-            }
-            handler.turn(clock::now(), &mut out);
-            self.send_all(handler, &mut sender, &out);
-            if !receiver.answered.is_empty() {
-                self.stats.answered(clock::now(), &receiver.answered);
-                receiver.answered.clear();
-            }
-            add(&self.stats.replies_refused, usize::try_from(out.take_refused()).unwrap_or(usize::MAX));
-            out.clear();
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// Waits for a datagram, a wake-up or the deadline. Returns whether the socket has data or an error.
@@ -148,41 +144,6 @@ impl PacketLoop {
             add(&self.stats.wakeups, 1);
         }
         Ok(socket_ready)
-    }
-
-    /// Sends the replies of the round. Each reply is sent, or counted by the reason why not.
-    fn send_all<H: PacketHandler>(&self, handler: &mut H, sender: &mut SendBatch, out: &Outbox) {
-        let mut position = 0;
-        let mut may_wait = true;
-        // The loop ends: each pass moves on by at least one reply or uses up the one wait, except after interrupting
-        // signals.
-        while position < out.len() {
-            if !handler.may_send(clock::now()) {
-                return add(&self.stats.replies_withheld, out.len() - position);
-            }
-            match sender.send(&self.socket, out, position) {
-                Ok(sent) => {
-                    // The kernel sends at least one reply or reports an error. If it ever did neither, this must not
-                    // loop for ever.
-                    add(&self.stats.replies_sent, sent);
-                    position += sent.max(1);
-                }
-                Err(Errno::EINTR) => {}
-                Err(Errno::EAGAIN) if may_wait => {
-                    may_wait = false;
-                    let mut socket = [PollFd::new(self.socket.fd(), PollFlags::POLLOUT)];
-                    // The result does not matter, since the next attempt to send shows whether there is room.
-                    let _ = ppoll(&mut socket, Some(SEND_WAIT_MAX.into()), None);
-                }
-                Err(Errno::EAGAIN) => return add(&self.stats.replies_blocked, out.len() - position),
-                Err(errno) => {
-                    // The error is about the first reply only.
-                    let path = out.iter_from(position).next().map(|(_, path)| path);
-                    self.stats.send_failed(errno, path.is_some_and(|path| path.source.is_some()));
-                    position += 1;
-                }
-            }
-        }
     }
 }
 

@@ -19,9 +19,9 @@ use nix::errno::Errno;
 
 use super::clock;
 use super::interface_table::SlotFinder;
-use super::outbox::Outbox;
 use super::packet_loop::{PacketHandler, PacketLoop, PacketLoopError};
 use super::receive::{BATCH_LEN, Received, RecvBatch};
+use super::senders::Round;
 use super::stats::{PacketStats, add, store};
 use crate::engine::admission::{Admission, Arrival, is_too_old};
 
@@ -55,8 +55,6 @@ pub(super) struct Receiver<'a> {
     queue: Option<Admission<Envelope>>,
     errors_in_a_row: u32,
     kernel_drops: u32,
-    /// When each datagram came that got a reply in this round.
-    pub(super) answered: Vec<LocalTime>,
 }
 
 impl<'a> Receiver<'a> {
@@ -68,7 +66,6 @@ impl<'a> Receiver<'a> {
             queue: parts.admission.map(|(key, bounds)| Admission::new(key, bounds)),
             errors_in_a_row: 0,
             kernel_drops: 0,
-            answered: Vec::with_capacity(HANDLED_PER_ROUND),
         }
     }
 
@@ -81,7 +78,7 @@ impl<'a> Receiver<'a> {
     pub(super) fn round<H: PacketHandler>(
         &mut self,
         handler: &mut H,
-        out: &mut Outbox,
+        round: &mut Round,
     ) -> Result<bool, PacketLoopError> {
         let mut received = self.receive()?;
         let stats = &self.parts.stats;
@@ -91,9 +88,9 @@ impl<'a> Receiver<'a> {
             let mut handled = 0;
             sift(self.parts, &self.finder, &self.batch, |packet| {
                 handled += 1;
-                let replies = out.len();
-                handler.handle(now, packet, out);
-                self.answered.extend((out.len() > replies).then(|| came(now, packet)));
+                let replies = round.out.len();
+                handler.handle(now, packet, &mut round.out);
+                round.came.extend((round.out.len() > replies).then(|| came(now, packet)));
             });
             add(&stats.datagrams_handled, handled);
             return Ok(received == BATCH_LEN);
@@ -108,12 +105,12 @@ impl<'a> Receiver<'a> {
                 enqueue(self.parts, &self.finder, &self.batch, queue);
             }
         }
-        self.hand_over(handler, out);
+        self.hand_over(handler, round);
         Ok(received == BATCH_LEN)
     }
 
     /// Gives as many datagrams from the queue to the handler as one round may.
-    fn hand_over<H: PacketHandler>(&mut self, handler: &mut H, out: &mut Outbox) {
+    fn hand_over<H: PacketHandler>(&mut self, handler: &mut H, round: &mut Round) {
         let Some(queue) = &mut self.queue else { return };
         let stats = &self.parts.stats;
         // Read the clock again: the time for sending the answers starts here, not before so many datagrams were
@@ -127,9 +124,9 @@ impl<'a> Receiver<'a> {
             let Envelope { source, destination, interface_index, came } = *envelope;
             let age = Duration::ZERO;
             let packet = Received { bytes, source, destination, interface_index, age, truncated: false };
-            let replies = out.len();
-            handler.handle(now, &packet, out);
-            self.answered.extend((out.len() > replies).then_some(came));
+            let replies = round.out.len();
+            handler.handle(now, &packet, &mut round.out);
+            round.came.extend((round.out.len() > replies).then_some(came));
         }
         add(&stats.datagrams_handled, handled);
         let shed = queue.shed();

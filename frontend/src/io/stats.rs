@@ -1,4 +1,4 @@
-//! Counters of the packet thread. Only that thread writes them; anybody may read them, without a guaranteed order
+//! Counters of the packet thread. Only that thread and its senders write them; anybody may read them, without a guaranteed order
 //! between them.
 //!
 //! Owns the counts of datagrams. The engine counts why messages were dropped. All counters start at zero with the
@@ -73,7 +73,7 @@ counters! {
     replies_sent,
     /// Replies that did not fit into the outbox.
     replies_refused,
-    /// Replies dropped because the handler's `may_send` said no (R4).
+    /// Replies dropped because the limit for sending them was over (R4).
     replies_withheld,
     /// Replies that the kernel refused: the neighbour table is full, there is no route, the source address is gone, or
     /// the reply is too long. [`PacketStats::send_failures`] has them by reason.
@@ -81,6 +81,8 @@ counters! {
     /// Replies dropped because the send buffer stayed full. It also holds replies that wait until the kernel has found
     /// a neighbour.
     replies_blocked,
+    /// Rounds whose replies were given to another thread.
+    rounds_given_to_senders,
     /// Wake-ups by other threads.
     wakeups,
 }

@@ -69,11 +69,22 @@ pub struct Overload {
     /// Bytes of receive buffer to ask the kernel for; it may give less.
     #[serde(rename = "receive_buffer_bytes")]
     pub receive_buffer_len: usize,
+    /// How many further threads send replies while messages wait. `None`: as suits the machine.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub send_threads: Option<u8>,
+}
+
+impl Overload {
+    /// Half of the cores send, and the others are left to the engine and the session. Why at most three:
+    /// docs/operations/scaling.md#more-cores.
+    pub(super) fn send_threads_for(&self, cores: usize) -> u8 {
+        self.send_threads.unwrap_or_else(|| u8::try_from(cores / 2).unwrap_or(u8::MAX).min(3))
+    }
 }
 
 impl Default for Overload {
     fn default() -> Self {
-        Self { priorities: true, receive_buffer_len: RECEIVE_BUFFER_LEN }
+        Self { priorities: true, receive_buffer_len: RECEIVE_BUFFER_LEN, send_threads: None }
     }
 }
 

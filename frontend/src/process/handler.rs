@@ -34,7 +34,9 @@ use crate::engine::budget::{StoreReach, SurvivalBudget};
 use crate::engine::leases::News;
 use crate::engine::{Counters, Engine, EngineStatus, Interface, Packet, ReplySink, ReplyTo};
 use crate::io::clock::{ClockPair, PAUSE_SUSPECTED_AFTER, wall_for_people};
-use crate::io::{InterfaceTable, Outbox, PacketCounts, PacketHandler, PacketStats, Received, ReplyPath};
+use crate::io::{
+    InterfaceTable, Outbox, PacketCounts, PacketHandler, PacketStats, Received, ReplyPath, SendLimit,
+};
 use crate::leasequery::Datagrams;
 use crate::session::{FromSession, Line, LineError, SessionState};
 
@@ -408,11 +410,8 @@ impl PacketHandler for EngineHandler {
         self.last_turn = now;
     }
 
-    fn may_send(&mut self, now: LocalTime) -> bool {
-        // The machine may have paused since the round began. The monotonic clock may not show it, and R4 depends on
-        // that clock.
-        let paused = ClockPair::sample().drift_since(&self.clocks) > PAUSE_SUSPECTED_AFTER;
-        !paused && self.parts.engine.may_send(now)
+    fn send_limit(&self) -> SendLimit {
+        SendLimit { before: self.parts.engine.send_before(), clocks: Some(self.clocks) }
     }
 
     fn next_deadline(&self) -> Option<LocalTime> {

@@ -5,10 +5,11 @@
 //! about leases. The `leasehold` command reads files, installs signal handlers and sets up logging. In: a
 //! [`FrontendConfig`]. Out: [`Running`].
 //!
-//! Threads: `packets` runs the engine between receiving and sending; `interfaces` checks the interfaces five times a
-//! second; one tokio worker keeps the session and answers on the status socket. They exchange data through queues for
-//! which the packet thread never waits. Invariants: a frontend starts even if it finds no store, and goes on serving
-//! if it loses the store. A clean stop tells the store everything or says that it could not, within [`STOP_WITHIN`].
+//! Threads: `packets` runs the engine between receiving and sending, and each `sender` helps it in an overload;
+//! `interfaces` checks the interfaces five times a second; one tokio worker keeps the session and answers on the status
+//! socket. They exchange data through queues for which the packet thread never waits. Invariants: a frontend starts even
+//! if it finds no store, and goes on serving if it loses the store. A clean stop tells the store everything or says that
+//! it could not, within [`STOP_WITHIN`].
 //! Source: FO-904 (service without the store), docs/design.md#r4-autonomy.
 
 mod config;
@@ -74,7 +75,8 @@ impl FrontendProcess {
             Some(key) => hash_key = key,
             None => getrandom::fill(&mut hash_key).map_err(StartError::Entropy)?,
         }
-        let Overload { priorities, receive_buffer_len } = config.overload;
+        let Overload { priorities, receive_buffer_len, .. } = config.overload;
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let socket =
             Arc::new(ServerSocket::open(&SocketConfig { local: config.listen, receive_buffer_len })?);
         tell_receive_buffer(&socket, receive_buffer_len);
@@ -148,6 +150,7 @@ impl FrontendProcess {
             waker: waker.clone(),
             stats,
             admission: priorities.then(|| (hash_key, Bounds::default())),
+            send_threads: config.overload.send_threads_for(cores),
         };
         let packets = match packets.spawn(handler) {
             Ok(packets) => packets,

@@ -229,7 +229,7 @@ impl Lab {
 
     /// Checks what must hold after each step.
     fn round_over(&mut self) {
-        if !self.engine.may_send(self.now) {
+        if self.now >= self.engine.send_before() {
             self.engine.dropped_unsent(0);
         }
         self.drain();

@@ -363,7 +363,7 @@ impl Pair {
         let mut out = Vec::new();
         let front = self.front(name);
         front.engine.drain(now, &mut out);
-        let may_send = front.engine.may_send(now);
+        let may_send = now < front.engine.send_before();
         let replies = std::mem::take(&mut front.sink.replies);
         let connection = front.connection;
         for (to, bytes) in replies.into_iter().filter(|_| may_send) {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use leasehold_frontend::codec::encode::Writer;
 use leasehold_frontend::io::receive::Received;
-use leasehold_frontend::io::{Outbox, PacketHandler, ReplyPath, Waker};
+use leasehold_frontend::io::{Outbox, PacketHandler, ReplyPath, SendLimit, Waker};
 use leasehold_proto::time::LocalTime;
 
 use super::avalanche::{Avalanche, AvalancheReport, AvalancheTally, Part};
@@ -421,8 +421,8 @@ impl PacketHandler for Generator {
         self.show(now);
     }
 
-    fn may_send(&mut self, _now: LocalTime) -> bool {
-        true
+    fn send_limit(&self) -> SendLimit {
+        SendLimit::NONE
     }
 
     fn next_deadline(&self) -> Option<LocalTime> {

@@ -149,11 +149,11 @@ impl SessionTime {
         self.earliest_deadline_used = LocalTime::NEVER;
     }
 
-    /// Whether the batch may still be given to the kernel.
-    pub(super) fn may_send(&self, now: LocalTime, timing: &Timing) -> bool {
-        let in_time =
-            |begun| now.saturating_since(begun) <= send_share(timing) || is_off(Mechanism::SendShare);
-        self.batch_begun.is_some_and(in_time) && now < self.earliest_deadline_used
+    /// The first moment at which the batch may not be given to the kernel any more.
+    pub(super) fn send_before(&self, timing: &Timing) -> LocalTime {
+        let Some(begun) = self.batch_begun else { return LocalTime::ZERO };
+        let share = if is_off(Mechanism::SendShare) { Duration::MAX } else { send_share(timing) };
+        (begun + share + Duration::from_nanos(1)).min(self.earliest_deadline_used)
     }
 }
 
@@ -185,16 +185,16 @@ impl Leases {
         self.time.now_at_most(now, &self.timing())
     }
 
-    /// Begins a batch of Replies, to be checked by [`Leases::may_send`].
+    /// Begins a batch of Replies, to be checked by [`Leases::send_before`].
     pub fn batch_begin(&mut self, now: LocalTime) {
         self.time.batch_begin(now);
         self.release_kept(now, KEPT_PER_BATCH);
     }
 
-    /// R4, just before sending: whether the Replies since [`Leases::batch_begin`] may still be sent.
+    /// R4: the Replies since [`Leases::batch_begin`] may be sent only before this moment.
     #[must_use]
-    pub fn may_send(&self, now: LocalTime) -> bool {
-        self.time.may_send(now, &self.timing())
+    pub fn send_before(&self) -> LocalTime {
+        self.time.send_before(&self.timing())
     }
 
     /// Begins a Reply: the leases that are given and extended from now on belong to it.

@@ -93,8 +93,8 @@ impl PacketHandler for Misaddressed {
 
     fn turn(&mut self, _: LocalTime, _: &mut Outbox) {}
 
-    fn may_send(&mut self, _: LocalTime) -> bool {
-        true
+    fn send_limit(&self) -> SendLimit {
+        SendLimit::NONE
     }
 
     fn next_deadline(&self) -> Option<LocalTime> {
@@ -139,8 +139,8 @@ impl PacketHandler for Turns {
         }
     }
 
-    fn may_send(&mut self, _: LocalTime) -> bool {
-        true
+    fn send_limit(&self) -> SendLimit {
+        SendLimit::NONE
     }
 
     fn next_deadline(&self) -> Option<LocalTime> {
@@ -203,8 +203,8 @@ impl PacketHandler for Panics {
         panic!("a bug of the handler");
     }
 
-    fn may_send(&mut self, _: LocalTime) -> bool {
-        true
+    fn send_limit(&self) -> SendLimit {
+        SendLimit::NONE
     }
 
     fn next_deadline(&self) -> Option<LocalTime> {

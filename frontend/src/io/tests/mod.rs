@@ -6,6 +6,7 @@
 mod loopback;
 mod namespace;
 mod overload;
+mod senders;
 mod values;
 
 use std::net::{Ipv6Addr, SocketAddrV6, UdpSocket};
@@ -22,7 +23,7 @@ use super::receive::Received;
 use super::socket::{ServerSocket, SocketConfig};
 use super::stats::{PacketCounts, PacketStats};
 use super::waker::Waker;
-use super::{InterfaceConfig, InterfaceTable, InterfaceWatch};
+use super::{InterfaceConfig, InterfaceTable, InterfaceWatch, SendLimit};
 use crate::engine::admission::Bounds;
 
 /// A condition that takes longer than this counts as failed.
@@ -69,8 +70,9 @@ impl PacketHandler for Echo {
 
     fn turn(&mut self, _: LocalTime, _: &mut Outbox) {}
 
-    fn may_send(&mut self, _: LocalTime) -> bool {
-        self.may_send.load(Ordering::SeqCst)
+    fn send_limit(&self) -> SendLimit {
+        let before = if self.may_send.load(Ordering::SeqCst) { LocalTime::NEVER } else { LocalTime::ZERO };
+        SendLimit { before, clocks: None }
     }
 
     fn next_deadline(&self) -> Option<LocalTime> {
@@ -114,7 +116,14 @@ fn serve_with<H: PacketHandler + 'static>(
 ) -> Server<H> {
     let address = socket.local_addr();
     let stats = Arc::new(PacketStats::default());
-    let parts = PacketLoop { socket, interfaces, waker: waker.clone(), stats: Arc::clone(&stats), admission };
+    let parts = PacketLoop {
+        socket,
+        interfaces,
+        waker: waker.clone(),
+        stats: Arc::clone(&stats),
+        admission,
+        send_threads: 2,
+    };
     Server { address, stats, waker, thread: parts.spawn(handler).unwrap() }
 }
 

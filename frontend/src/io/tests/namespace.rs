@@ -224,8 +224,8 @@ impl PacketHandler for AnswersNobody {
 
     fn turn(&mut self, _: LocalTime, _: &mut Outbox) {}
 
-    fn may_send(&mut self, _: LocalTime) -> bool {
-        true
+    fn send_limit(&self) -> SendLimit {
+        SendLimit::NONE
     }
 
     fn next_deadline(&self) -> Option<LocalTime> {

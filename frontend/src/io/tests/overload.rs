@@ -31,8 +31,8 @@ impl PacketHandler for Recorder {
         }
     }
 
-    fn may_send(&mut self, _: LocalTime) -> bool {
-        true
+    fn send_limit(&self) -> SendLimit {
+        SendLimit::NONE
     }
 
     fn next_deadline(&self) -> Option<LocalTime> {

@@ -463,7 +463,7 @@ impl World {
             return;
         }
         let now = front.clock.local(self.now);
-        if !front.engine.may_send(now) {
+        if now >= front.engine.send_before() {
             front.engine.dropped_unsent(replies.len() as u64);
             self.counts.replies_kept_back += replies.len() as u64;
             return;

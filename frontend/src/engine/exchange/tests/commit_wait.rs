@@ -69,7 +69,7 @@ fn fo_903_fo_106_without_the_commit_it_goes_out_when_it_has_waited() {
     assert_eq!(answers.len(), 1);
     answers[0].na().one();
     assert_eq!(lab.engine.counters().held_waited_out, 1);
-    assert!(lab.engine.may_send(lab.now));
+    assert!(lab.now < lab.engine.send_before());
 }
 
 #[test]
@@ -122,8 +122,8 @@ fn r4_the_batch_with_which_a_held_reply_leaves_rests_on_what_that_reply_rests_on
     lab.wait(100);
     lab.engine.batch_begin(lab.now);
     assert_eq!(decide(&mut lab, None).len(), 1);
-    assert!(lab.engine.may_send(computed + std::time::Duration::from_millis(1000)));
-    assert!(!lab.engine.may_send(computed + std::time::Duration::from_millis(1001)));
+    assert!(computed + std::time::Duration::from_millis(1000) < lab.engine.send_before());
+    assert!(computed + std::time::Duration::from_millis(1001) >= lab.engine.send_before());
 }
 
 #[test]

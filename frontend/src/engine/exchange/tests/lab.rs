@@ -415,7 +415,7 @@ impl Lab {
         self.engine.batch_begin(self.now);
         self.engine.handle(self.now, &packet, &mut sink);
         assert!(sink.sent.len() <= 1, "one message, one answer");
-        assert!(sink.sent.is_empty() || self.engine.may_send(self.now));
+        assert!(sink.sent.is_empty() || self.now < self.engine.send_before());
         self.drain();
         sink.answers().pop()
     }

@@ -95,23 +95,23 @@ fn r4_nothing_is_promised_before_the_store_extended_the_session() {
 #[test]
 fn r4_replies_computed_too_long_ago_or_past_the_deadline_are_not_sent() {
     let mut b = Bench::ready();
-    assert!(!b.leases.may_send(b.now()));
+    assert!(b.now() >= b.leases.send_before());
     b.leases.batch_begin(b.now());
     delegated(&mut b);
-    assert!(b.leases.may_send(b.now()));
+    assert!(b.now() < b.leases.send_before());
     b.ms += 1001;
-    assert!(!b.leases.may_send(b.now()));
+    assert!(b.now() >= b.leases.send_before());
 
     let mut b = Bench::ready();
     let left = u64::try_from(autonomy_left(&b).as_millis()).unwrap();
     b.ms += left - 100;
     b.leases.batch_begin(b.now());
     delegated(&mut b);
-    assert!(b.leases.may_send(b.now()));
+    assert!(b.now() < b.leases.send_before());
     b.ms += 100;
-    assert!(!b.leases.may_send(b.now()));
+    assert!(b.now() >= b.leases.send_before());
     b.leases.batch_begin(b.now());
-    assert!(b.leases.may_send(b.now()));
+    assert!(b.now() < b.leases.send_before());
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn design_4_after_a_clock_jump_nothing_is_promised_until_the_store_answers_a_lat
     let before = b.drain();
     assert_eq!(before.len(), 1);
     b.leases.clock_jumped(b.now());
-    assert!(!b.leases.may_send(b.now()));
+    assert!(b.now() >= b.leases.send_before());
     b.answer(&[]);
     assert_eq!(b.extend(1, prefix), None);
     assert_eq!(b.create(2), Err(NoLease::NotNow));

@@ -1,0 +1,111 @@
+//! What a frontend gains by a thread that sends, if a second core is free for it.
+//!
+//! A generator that runs would need that core itself. So the frontend stands still while its socket is filled with
+//! Solicits, and the kernel notes when each Advertise arrives. Nobody reads them until all are there.
+
+use std::fs;
+use std::io::IoSliceMut;
+use std::net::{Ipv6Addr, UdpSocket};
+use std::os::fd::AsRawFd as _;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use leasehold_frontend::codec::wire::{msg, opt};
+use leasehold_tests::interop::Deployment;
+use leasehold_tests::netns::{Lab, Node, Side, wait_until};
+use nix::sys::signal::Signal;
+use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg, setsockopt, sockopt};
+use nix::sys::time::TimeSpec;
+
+use crate::Options;
+use crate::contestant::{Contestant, PATIENCE};
+use crate::figures::Figures;
+use crate::rates::in_lab;
+
+const SOLICITS: u32 = 20_000;
+/// The first bursts also pay for the memory of the frontend's queue.
+const BURSTS: u32 = 3;
+/// Several times what the frontend needs for a burst.
+const LEFT_ALONE: Duration = Duration::from_secs(1);
+
+pub(crate) fn name(send_threads: u8) -> String {
+    format!("`send_threads = {send_threads}`")
+}
+
+pub(crate) fn measure(options: &Options, figures: &mut Figures) -> Result<()> {
+    for round in 1..=options.core_rounds {
+        for send_threads in [0, 1] {
+            eprintln!("round {round} of {}: {}", options.core_rounds, name(send_threads));
+            in_lab(|lab| {
+                figures.note(&name(send_threads), "burst.per_second", one(lab, send_threads)?);
+                Ok(())
+            })?;
+        }
+    }
+    Ok(())
+}
+
+fn one(lab: &Lab, send_threads: u8) -> Result<f64> {
+    lab.wire_to_relay()?;
+    let mut setup = Contestant::Leasehold.setup(None);
+    setup.added.frontend = format!("[overload]\nsend_threads = {send_threads}\n");
+    let mut cluster = Deployment::start_with(lab, setup)?;
+    Contestant::Leasehold.generator(lab).first_lease(1)?;
+    let relay = lab.inside(Node::Relay, || UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 547)))??;
+    setsockopt(&relay, sockopt::RcvBufForce, &(32 << 20))?;
+    setsockopt(&relay, sockopt::ReceiveTimestampns, &true)?;
+    let mut per_second = 0.0;
+    for burst in 0..BURSTS {
+        cluster.signal(Node::Frontend(Side::A), Signal::SIGSTOP)?;
+        let threads = format!("/proc/{}/task", cluster.process(Node::Frontend(Side::A))?.pid());
+        wait_until("the frontend to stand still", PATIENCE, || Ok(is_stopped(&threads)?.then_some(())))?;
+        for client in burst * SOLICITS..(burst + 1) * SOLICITS {
+            relay.send_to(&solicit(lab.relay_link_address(), client), (lab.near_address(Side::A), 547))?;
+        }
+        cluster.signal(Node::Frontend(Side::A), Signal::SIGCONT)?;
+        std::thread::sleep(LEFT_ALONE);
+        let arrivals: Vec<Duration> = std::iter::from_fn(|| arrival(&relay)).collect();
+        ensure!(
+            arrivals.len() == SOLICITS as usize,
+            "{} of {SOLICITS} Solicits were answered",
+            arrivals.len()
+        );
+        let (first, last) = arrivals.iter().min().zip(arrivals.iter().max()).context("no answer")?;
+        per_second = f64::from(SOLICITS) / (*last - *first).as_secs_f64();
+    }
+    Ok(per_second)
+}
+
+fn is_stopped(threads: &str) -> Result<bool> {
+    fs::read_dir(threads)?.try_fold(true, |all, thread| {
+        Ok(all && fs::read_to_string(thread?.path().join("stat"))?.contains(") T "))
+    })
+}
+
+/// When the kernel received the next datagram that waits.
+fn arrival(socket: &UdpSocket) -> Option<Duration> {
+    let (mut bytes, mut control) = ([0; 512], nix::cmsg_space!(TimeSpec));
+    let mut buffers = [IoSliceMut::new(&mut bytes)];
+    let read = recvmsg::<()>(socket.as_raw_fd(), &mut buffers, Some(&mut control), MsgFlags::MSG_DONTWAIT);
+    read.ok()?.cmsgs().ok()?.find_map(|message| match message {
+        ControlMessageOwned::ScmTimestampns(at) => Some(at.into()),
+        _ => None,
+    })
+}
+
+/// A relayed Solicit for an address.
+fn solicit(link_address: Ipv6Addr, client: u32) -> Vec<u8> {
+    let option = |code: u16, data: &[u8]| {
+        [&code.to_be_bytes(), &u16::try_from(data.len()).unwrap_or(u16::MAX).to_be_bytes(), data].concat()
+    };
+    let number = client.to_be_bytes();
+    let message = [
+        [&[msg::SOLICIT], &number[1..]].concat(),
+        option(opt::CLIENT_ID, &[&[0, 3, 0, 1, 2, 0], &number[..]].concat()),
+        option(opt::ELAPSED_TIME, &[0; 2]),
+        option(opt::IA_NA, &[0; 12]),
+    ];
+    let peer = Ipv6Addr::from_bits(0xfe80 << 112 | u128::from(client + 1));
+    let relayed = option(opt::RELAY_MESSAGE, &message.concat());
+    [&[msg::RELAY_FORWARD, 0], &link_address.octets()[..], &peer.octets(), &relayed].concat()
+}
