@@ -35,6 +35,11 @@ impl Figures {
         have.map(|series| series.name.as_str()).collect()
     }
 
+    /// How many rounds have measured this figure.
+    pub(crate) fn rounds(&self, name: &str, figure: &str) -> usize {
+        self.series(name).and_then(|series| series.rounds.get(figure)).map_or(0, Vec::len)
+    }
+
     pub(crate) fn median(&self, name: &str, figure: &str) -> Option<f64> {
         let mut values = self.series(name)?.rounds.get(figure)?.clone();
         values.sort_by(f64::total_cmp);

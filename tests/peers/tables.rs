@@ -64,7 +64,10 @@ fn of_load(figures: &Figures, load: &str, title: &str) -> Option<String> {
         "p50, ms",
         "p99, ms",
     ];
-    table(&head, figures.with(&rate).into_iter().map(row))
+    // Whoever kept the light load's pace only in its fastest rounds would be flattered by their median.
+    let in_all_rounds =
+        |name: &&str| figures.rounds(name, &rate) == figures.rounds(name, "exchanges.per_second");
+    table(&head, figures.with(&rate).into_iter().filter(in_all_rounds).map(row))
 }
 
 fn of_perfdhcp(figures: &Figures) -> Option<String> {
