@@ -60,7 +60,7 @@ fn of_load(figures: &Figures, load: &str, title: &str) -> Option<String> {
         "× Kea",
         "CPU each, µs",
         "of it frontends",
-        "three store nodes",
+        "of it store nodes",
         "p50, ms",
         "p99, ms",
     ];
