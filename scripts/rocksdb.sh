@@ -6,8 +6,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 folder=${ROCKSDB_LIB_DIR:?is the folder for librocksdb.a}
 
-# Raise the number when the flags change.
-version="$(grep -A1 '^name = "librocksdb-sys"' Cargo.lock | tail -n 1), flags 2"
+# Raise the number when the flags or rocksdb-crc32c.cc change.
+version="$(grep -A1 '^name = "librocksdb-sys"' Cargo.lock | tail -n 1), flags 3"
 [ "$(cat "$folder/version" 2>/dev/null)" != "$version" ] || exit 0
 mkdir -p "$folder"
 exec 9>"$folder/lock"
@@ -34,14 +34,15 @@ flags=(-O2 -fPIC -std=c++20 -include cstdint -w -ffunction-sections -fdata-secti
     -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT)
 
 # Neighbours go together, up to a size that a compiler takes with a gigabyte or two. The file `units` has sizes and names.
-grep -v '^util/build_version.cc$' "$crate/rocksdb_lib_sources.txt" | sort | while read -r file; do
+grep -vE '^util/(build_version|crc32c).cc$' "$crate/rocksdb_lib_sources.txt" | sort | while read -r file; do
     printf '%s\t%s\n' "$(stat -c %s "$crate/rocksdb/$file")" "$crate/rocksdb/$file"
 done | awk -F '\t' -v work="$work" '
     !unit || size[unit] + $1 > 600000 { unit++ }
     { size[unit] += $1; printf "#include \"%s\"\n", $2 >(work "/" unit ".cc") }
     END { for (unit in size) print size[unit], work "/" unit ".cc" }' >"$work/units"
 cp "$crate/build_version.cc" "$work/version.cc"
-echo "0 $work/version.cc" >>"$work/units"
+cp scripts/rocksdb-crc32c.cc "$work/crc32c.cc"
+printf '0 %s\n' "$work/version.cc" "$work/crc32c.cc" >>"$work/units"
 
 # Two files of a unit may use one name for different things: such a unit is compiled file by file.
 compile() { # unit, flags...

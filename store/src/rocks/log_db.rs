@@ -178,7 +178,7 @@ impl LogDb {
         let entries = format::column(&self.db, ENTRIES, &self.path)?;
         let start = from.to_be_bytes();
         let mode = IteratorMode::From(&start, Direction::Forward);
-        for item in self.db.iterator_cf(entries, mode) {
+        for item in self.db.iterator_cf_opt(entries, options::read_once(), mode) {
             let (key, value) =
                 item.map_err(|error| DiskError::rocks("reading log entries", &self.path, &error))?;
             let index = key.as_ref().try_into().map(u64::from_be_bytes).map_err(|_| {

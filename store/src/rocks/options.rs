@@ -5,9 +5,12 @@
 //! it; it allows recycled log files); all columns of a database are flushed together, so that what one
 //! column's files hold is never ahead of another's after a crash.
 
-use rocksdb::{BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, MemtableFactory, Options};
+use rocksdb::{
+    BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, MemtableFactory, Options, ReadOptions,
+};
 
 const MIB: usize = 1 << 20;
+const BLOCK_BYTES: usize = 32 << 10;
 
 /// How much memory the databases of one node may use, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +60,8 @@ pub(crate) fn database(buffer_bytes: usize, cache: &Cache, recycled_logs: usize)
 pub(crate) fn column(buffer_bytes: usize, cache: &Cache) -> Options {
     let mut blocks = BlockBasedOptions::default();
     blocks.set_block_cache(cache);
+    // Rows and entries are read in long runs, and large blocks cost less to compress and to find.
+    blocks.set_block_size(BLOCK_BYTES);
     blocks.set_cache_index_and_filter_blocks(true);
     let mut options = Options::default();
     options.set_block_based_table_factory(&blocks);
@@ -72,4 +77,11 @@ pub(crate) fn written_only(column: &mut Options) {
     column.set_memtable_factory(MemtableFactory::Vector);
     // Each compaction rewrites the next level, since every file has keys from everywhere. So there are half as many.
     column.set_level_zero_file_num_compaction_trigger(8);
+}
+
+/// For a scan whose blocks nobody will read again soon.
+pub(crate) fn read_once() -> ReadOptions {
+    let mut options = ReadOptions::default();
+    options.fill_cache(false);
+    options
 }

@@ -138,7 +138,7 @@ impl StateDb {
     /// [`DiskError`]. It may also come in place of a row, and then no more rows follow.
     pub fn rows(&self) -> Result<impl Iterator<Item = Result<StoredRow, DiskError>>, DiskError> {
         let column = format::column(&self.db, ROWS, &self.path)?;
-        Ok(self.db.iterator_cf(column, IteratorMode::Start).map(|row| {
+        Ok(self.db.iterator_cf_opt(column, options::read_once(), IteratorMode::Start).map(|row| {
             row.map_err(|error| DiskError::rocks("reading the copy of the state", &self.path, &error))
         }))
     }
