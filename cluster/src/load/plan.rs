@@ -149,7 +149,7 @@ pub struct LoadCommand {
     /// Each client releases what it got and begins anew, until the end.
     #[arg(long, conflicts_with = "renew_interval")]
     cycle: bool,
-    /// Give all leases back at the end.
+    /// Give all leases back at the end, at the pace of the run.
     #[arg(long)]
     release_at_end: bool,
     /// Other clients for another number; a random one if not given.

@@ -80,7 +80,7 @@ impl Generator {
                     MessageKind::Renew | MessageKind::Rebind => self.stats.renewal.record(waited),
                     _ => self.stats.new_lease.record(waited),
                 }
-                if self.plan.cycle {
+                if self.plan.cycle || self.plan.release_at_end && matches!(self.stage, Stage::Ending { .. }) {
                     self.ready.push_back(number);
                 }
             }

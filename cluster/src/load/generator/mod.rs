@@ -5,8 +5,7 @@
 
 mod answers;
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddrV6;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -69,8 +68,8 @@ pub(super) struct Generator {
     paths: Vec<ReplyPath>,
     /// For each client, when its timer is due. `NEVER` if none is set.
     scheduled: Vec<LocalTime>,
-    /// Entries whose time is not the scheduled one are out of date.
-    timers: BinaryHeap<Reverse<(LocalTime, ClientNumber)>>,
+    /// The same, in the order in which they are due.
+    timers: BTreeSet<(LocalTime, ClientNumber)>,
     /// Clients that are ready to begin an exchange, in the order in which they became ready.
     ready: VecDeque<ClientNumber>,
     in_flight: u32,
@@ -102,7 +101,7 @@ impl Generator {
         Self {
             paths: plan.target.paths(),
             scheduled: vec![LocalTime::NEVER; plan.clients as usize],
-            timers: BinaryHeap::with_capacity(plan.clients as usize),
+            timers: BTreeSet::new(),
             ready: (0..plan.clients).collect(),
             clients,
             stats: Stats::new(),
@@ -161,12 +160,21 @@ impl Generator {
                 _ => {}
             }
         }
-        let deadline = client.next_deadline();
-        if deadline < self.scheduled[index] {
-            self.scheduled[index] = deadline;
-            self.timers.push(Reverse((deadline, number)));
-        }
+        self.schedule(number, client.next_deadline());
         outcome
+    }
+
+    /// Sets a client's timer in place of the one before.
+    fn schedule(&mut self, number: ClientNumber, at: LocalTime) {
+        // Nobody renews after the run, and so many timers would slow the generator.
+        let is_needless = matches!(self.stage, Stage::Running { until } if at > until)
+            && self.clients[number as usize].phase() == Phase::Bound;
+        let at = if is_needless { LocalTime::NEVER } else { at };
+        let before = std::mem::replace(&mut self.scheduled[number as usize], at);
+        if before != at {
+            self.timers.remove(&(before, number));
+            self.timers.extend((at != LocalTime::NEVER).then_some((at, number)));
+        }
     }
 
     /// Lets a client do what is due, and sends its message to every server.
@@ -191,6 +199,8 @@ impl Generator {
         let Some(sent) = polled.sent else { return };
         if sent.again {
             *self.stats.sent_again.entry(sent.kind.name()).or_default() += 1;
+            // The source address may be gone.
+            self.paths.iter_mut().for_each(|path| path.source = None);
         }
         for path in &self.paths {
             self.stats.sent += 1;
@@ -201,29 +211,11 @@ impl Generator {
     /// Handles timers that have run out. Bound clients that have reached T1 join the queue; others act at once.
     fn fire_timers(&mut self, now: LocalTime, out: &mut Outbox) {
         while out.len() < SENT_PER_TURN_MAX
-            && let Some(Reverse((at, number))) = self.timers.peek().copied()
+            && let Some((at, number)) = self.timers.first().copied()
             && at <= now
         {
-            self.timers.pop();
-            let index = number as usize;
-            // Otherwise an earlier time took its place.
-            if at != self.scheduled[index] {
-                continue;
-            }
-            self.scheduled[index] = LocalTime::NEVER;
-            let client = &self.clients[index];
-            let deadline = client.next_deadline();
-            if deadline > now {
-                // The deadline was postponed meanwhile. One after the run would only make the heap slow.
-                let end = match self.stage {
-                    Stage::Running { until } => until + self.plan.grace,
-                    _ => LocalTime::NEVER,
-                };
-                if deadline < end {
-                    self.scheduled[index] = deadline;
-                    self.timers.push(Reverse((deadline, number)));
-                }
-            } else if client.phase() == Phase::Bound {
+            self.schedule(number, LocalTime::NEVER);
+            if self.clients[number as usize].phase() == Phase::Bound {
                 match self.stage {
                     Stage::Running { .. } if self.plan.renews_when_due => self.poll(now, number, out),
                     Stage::Running { .. } => self.ready.push_back(number),
@@ -259,6 +251,11 @@ impl Generator {
                     self.poll(now, number, out);
                 }
                 (Phase::Bound, Stage::Running { .. }) if !self.plan.cycle => self.poll(now, number, out),
+                (Phase::Bound, Stage::Ending { .. }) if self.plan.release_at_end => {
+                    // The time for answers counts from the last Release, however many there are.
+                    self.stage = Stage::Ending { until: now.max(self.next_start) + self.plan.grace };
+                    self.release(now, number, out);
+                }
                 (Phase::Bound, _) => self.release(now, number, out),
                 _ => {}
             }
@@ -310,8 +307,11 @@ impl Generator {
                 self.done_in_time = (self.stats.exchanges_done(), self.stats.new_lease.histogram.len());
                 self.still_waiting = self.waits(now);
                 self.stage = Stage::Ending { until: now + self.plan.grace };
+                self.next_start = self.next_start.min(now);
                 self.ready.clear();
                 if self.plan.release_at_end || self.plan.cycle {
+                    // Clients that get no lease keep their places among those in flight.
+                    self.in_flight_max = self.in_flight_max.map(|most| most.saturating_add(self.in_flight));
                     let bound =
                         self.clients.iter().zip(0..).filter(|(client, _)| client.phase() == Phase::Bound);
                     self.ready = bound.map(|(_, number)| number).collect();
@@ -411,6 +411,11 @@ fn interval(rate_per_sec: f64) -> Duration {
 
 impl PacketHandler for Generator {
     fn handle(&mut self, now: LocalTime, packet: &Received<'_>, out: &mut Outbox) {
+        // Otherwise the kernel chooses the same source address anew for each message, in a tenth of the generator's time.
+        if let Some(path) = self.paths.iter_mut().find(|path| path.destination == packet.source) {
+            path.source =
+                Some(packet.destination).filter(|own| !own.is_unicast_link_local() && !own.is_multicast());
+        }
         self.answer(now, packet.bytes, packet.source, out);
     }
 
@@ -426,7 +431,7 @@ impl PacketHandler for Generator {
     }
 
     fn next_deadline(&self) -> Option<LocalTime> {
-        let timer = self.timers.peek().map_or(LocalTime::NEVER, |Reverse((at, _))| *at);
+        let timer = self.timers.first().map_or(LocalTime::NEVER, |(at, _)| *at);
         let below_limit = self.in_flight_max.is_none_or(|most| self.in_flight < most);
         let start = match (self.ready.is_empty() || !below_limit, self.interval) {
             (true, _) => LocalTime::NEVER,

@@ -86,6 +86,15 @@ fn every_client_gets_its_leases_and_gives_them_back() {
 }
 
 #[test]
+fn all_leases_are_given_back_though_that_takes_longer_than_the_grace() {
+    let responder = Responder::start(Server::new(Quirk::None), 0);
+    let (rate_per_sec, grace) = (Some(20.0), Duration::from_secs(1));
+    let plan = Plan { release_at_end: true, rate_per_sec, grace, ..plan(&[&responder], 40) };
+    let outcome = run(plan, |s| s.clients_bound == 40);
+    assert_eq!((outcome.report.latency["release_reply"].count, outcome.held.len()), (40, 0));
+}
+
+#[test]
 fn leases_held_at_the_end_are_told() {
     let responder = Responder::start(Server { rapid_commit: true, ..Server::new(Quirk::None) }, 0);
     let mut plan = plan(&[&responder], 20);
