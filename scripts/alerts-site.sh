@@ -76,8 +76,9 @@ write_networks() {
         link 2 guests 2001:db8:2::1-2001:db8:2::14
         link 3 lab 2001:db8:3::100/120 'autonomy = "40s"'
         link 4 printer 2001:db8:4::1-2001:db8:4::1
+        link 5 hall 2001:db8:5::/64 'autonomy = "unlimited"' | sed '/^prefixes/a limits = { leases_per_link = 8 }'
         printf '[[relationship]]\nname = "pair"\nprimary = "fe-a"\nsecondary = "fe-b"\n'
-        printf 'pools = ["lan", "guests", "lab", "printer"]\n'
+        printf 'pools = ["lan", "guests", "lab", "printer", "hall"]\n'
     } >network.toml
     {
         link 1 lan 2001:db8:1::/64

@@ -101,6 +101,8 @@ creeping_faults() {
 
     cause "19 clients in a pool of 20" PoolNearlyFull StatusWarns
     clients 2 "fe-a fe-b" --clients 19 --rate 10/s --duration 4s
+    cause "7 clients on a link that may have 8 leases" LinkCrowded
+    clients 5 "fe-a fe-b" --clients 7 --rate 10/s --duration 2s
     cause "store-2 gets a certificate for 20 days" CertificateExpiresIn30Days
     new_certificate store-2 20
     cause "store-3 gets one for 5 days" CertificateExpiresIn7Days
@@ -121,7 +123,7 @@ creeping_faults() {
     echo slow >store-2.disk
     cause "a file leaves 40 of 512 MiB on the disk of store-3" DiskFilling HistoryFailing
     fallocate -l $(($(df -B1 --output=avail store-3 | tail -1) - (40 << 20))) store-3/filler
-    expect PoolNearlyFull ClockWrong DiskSlow DiskFilling HistoryFailing
+    expect PoolNearlyFull LinkCrowded ClockWrong DiskSlow DiskFilling HistoryFailing
     holds 'count(changes(ALERTS_FOR_STATE{alertname="LeaseholdPoolNearlyFull"}[1h])) == 1
         and sum(changes(ALERTS_FOR_STATE{alertname="LeaseholdPoolNearlyFull"}[1h])) == 0' ||
         complain "PoolNearlyFull began anew with another leader"

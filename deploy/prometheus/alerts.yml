@@ -103,6 +103,14 @@ groups:
           summary: "Pool {{ $labels.pool }} is full"
           description: Make the pool larger, or add one. If it is full by design, set `renew_only`.
 
+      - alert: LeaseholdLinkCrowded
+        expr: leasehold_frontend_crowded_links > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A link of {{ $labels.instance }} is near its limit of leases, or at it"
+          description: "`leasehold frontend-status` names the link. Raise its `leases_per_link`, or new clients get no lease."
+
       - alert: LeaseholdAddressConflict
         # A node that restarts counts old conflicts again. Unlike `increase`, `delta` does not take that for growth.
         # A node that catches up counts them too, so only one that has led is believed.

@@ -131,8 +131,11 @@ fn session(sheet: &mut Sheet, figures: &FrontendFigures) {
     );
     sheet.gauge("frontend_draining", "1 while this frontend is drained", budget.is_draining);
     sheet.gauge("frontend_known_leases", "Lease records in memory, free ones included", leases.known_leases);
+    let help = "Links that have three quarters of their leases_per_link, or more";
+    sheet.gauge("frontend_crowded_links", help, budget.crowded.len());
     sheet.gauge("frontend_dirty_leases", "Updates that the store has not acknowledged", budget.untold_leases);
-    sheet.gauge("frontend_dirty_age_seconds", "The age of the oldest of these", figures.untold_for);
+    let help = "The age of the oldest update that the store has not acknowledged";
+    sheet.gauge("frontend_dirty_age_seconds", help, figures.untold_for);
     let help = "Time from sending a batch of updates to its acknowledgement";
     sheet.histogram("frontend_acknowledgement_seconds", help, &leases.acknowledgements);
     let count = |reason| leases.refused.iter().find(|(of, _)| *of == reason).map_or(0, |(_, count)| *count);

@@ -9,546 +9,577 @@ tests:
         eval_time: 390s
         exp_samples: []
       - expr: 'count_over_time(ALERTS{alertstate="firing",job!="leasehold"}[1d])'
-        eval_time: 3315s
+        eval_time: 2955s
         exp_samples: []
       # Before and after: the clock of fe-b is set a minute ahead
       - expr: 'ALERTS{alertname="LeaseholdClockJumped",alertstate="firing"}'
-        eval_time: 435s
+        eval_time: 390s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdClockJumped",alertstate="firing"}'
-        eval_time: 525s
+        eval_time: 480s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdClockJumped",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: store-2 gets a certificate for 20 days
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn30Days",alertstate="firing"}'
-        eval_time: 420s
+        eval_time: 390s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn30Days",alertstate="firing"}'
-        eval_time: 495s
+        eval_time: 480s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdCertificateExpiresIn30Days",alertstate="firing",instance="store-2",job="leasehold",severity="info"}', value: 1}
       # Before and after: store-3 gets one for 5 days
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn7Days",alertstate="firing"}'
-        eval_time: 420s
+        eval_time: 390s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn7Days",alertstate="firing"}'
-        eval_time: 510s
+        eval_time: 465s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdCertificateExpiresIn7Days",alertstate="firing",instance="store-3",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-a gets one for a day
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn1Day",alertstate="firing"}'
-        eval_time: 435s
+        eval_time: 390s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn1Day",alertstate="firing"}'
-        eval_time: 495s
+        eval_time: 465s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdCertificateExpiresIn1Day",alertstate="firing",instance="fe-a",job="leasehold",severity="critical"}', value: 1}
       # Before and after: 19 clients in a pool of 20
       - expr: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 390s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing"}'
-        eval_time: 810s
+        eval_time: 795s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing",job="leasehold",pool="guests",severity="warning"}', value: 1}
+      # Before and after: 7 clients on a link that may have 8 leases
+      - expr: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing"}'
+        eval_time: 390s
+        exp_samples: []
+      - expr: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing"}'
+        eval_time: 600s
+        exp_samples:
+          - {labels: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing",instance="fe-a",job="leasehold",severity="warning"}', value: 1}
+          - {labels: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the clock of fe-b is set a minute ahead
       - expr: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing"}'
-        eval_time: 450s
+        eval_time: 390s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing"}'
-        eval_time: 825s
+        eval_time: 765s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: each write of store-2 takes 100 ms
       - expr: 'ALERTS{alertname="LeaseholdDiskSlow",alertstate="firing"}'
-        eval_time: 615s
+        eval_time: 525s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDiskSlow",alertstate="firing"}'
-        eval_time: 1170s
+        eval_time: 1080s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDiskSlow",alertstate="firing",instance="store-2",job="leasehold",severity="warning"}', value: 1}
       # Before and after: a file leaves 40 of 512 MiB on the disk of store-3
       - expr: 'ALERTS{alertname="LeaseholdDiskFilling",alertstate="firing"}'
-        eval_time: 615s
+        eval_time: 525s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDiskFilling",alertstate="firing"}'
-        eval_time: 1005s
+        eval_time: 900s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDiskFilling",alertstate="firing",instance="store-3",job="leasehold",severity="warning"}', value: 1}
       # Before and after: a file leaves 40 of 512 MiB on the disk of store-3
       - expr: 'ALERTS{alertname="LeaseholdHistoryFailing",alertstate="firing"}'
-        eval_time: 615s
+        eval_time: 525s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdHistoryFailing",alertstate="firing"}'
-        eval_time: 1005s
+        eval_time: 915s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdHistoryFailing",alertstate="firing",instance="store-3",job="leasehold",severity="warning"}', value: 1}
       # Before and after: more clients come to that pool
       - expr: 'ALERTS{alertname="LeaseholdPoolFull",alertstate="firing"}'
-        eval_time: 1215s
+        eval_time: 1095s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPoolFull",alertstate="firing"}'
-        eval_time: 1410s
+        eval_time: 1290s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdPoolFull",alertstate="firing",job="leasehold",pool="guests",severity="critical"}', value: 1}
       # Before and after: the writes of store-2 hang
       - expr: 'ALERTS{alertname="LeaseholdDiskHangs",alertstate="firing"}'
-        eval_time: 1215s
+        eval_time: 1095s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDiskHangs",alertstate="firing"}'
-        eval_time: 1380s
+        eval_time: 1260s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDiskHangs",alertstate="firing",instance="store-2",job="leasehold",severity="critical"}', value: 1}
       # Before and after: fe-a stands still half of the time, at 1,000 clients a second
       - expr: 'ALERTS{alertname="LeaseholdOverloaded",alertstate="firing"}'
-        eval_time: 1455s
+        eval_time: 1305s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdOverloaded",alertstate="firing"}'
-        eval_time: 1710s
+        eval_time: 1575s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdOverloaded",alertstate="firing",instance="fe-a",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the firewall refuses the answers of fe-a
       - expr: 'ALERTS{alertname="LeaseholdAnswersNotSent",alertstate="firing"}'
-        eval_time: 1785s
+        eval_time: 1620s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAnswersNotSent",alertstate="firing"}'
-        eval_time: 2040s
+        eval_time: 1875s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdAnswersNotSent",alertstate="firing",instance="fe-a",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b loses the store, since its certificate is revoked
       - expr: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing"}'
-        eval_time: 2115s
+        eval_time: 1935s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing"}'
-        eval_time: 2325s
+        eval_time: 2130s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing",frontend="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b loses the store, since its certificate is revoked
       - expr: 'ALERTS{alertname="LeaseholdStoreOutOfReach",alertstate="firing"}'
-        eval_time: 2115s
+        eval_time: 1935s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdStoreOutOfReach",alertstate="firing"}'
-        eval_time: 2325s
+        eval_time: 2145s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdStoreOutOfReach",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the same, with an autonomy of 40 s
       - expr: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing"}'
-        eval_time: 2115s
+        eval_time: 1935s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing"}'
-        eval_time: 2550s
+        eval_time: 2385s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing",instance="fe-b",job="leasehold",severity="critical"}', value: 1}
       # Before and after: the same, and the network is changed
       - expr: 'ALERTS{alertname="LeaseholdNetworkVersionLags",alertstate="firing"}'
-        eval_time: 2145s
+        eval_time: 1965s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNetworkVersionLags",alertstate="firing"}'
-        eval_time: 2505s
+        eval_time: 2340s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNetworkVersionLags",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the same, and 300 clients use up the reserve of fe-b
       - expr: 'ALERTS{alertname="LeaseholdNewClientsUnanswered",alertstate="firing"}'
-        eval_time: 2145s
+        eval_time: 1965s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNewClientsUnanswered",alertstate="firing"}'
-        eval_time: 2460s
+        eval_time: 2295s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNewClientsUnanswered",alertstate="firing",instance="fe-b",job="leasehold",severity="critical"}', value: 1}
       # Before and after: fe-b is declared down but runs, and its lease is freed
       - expr: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing"}'
-        eval_time: 2640s
+        eval_time: 2400s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing"}'
-        eval_time: 2820s
+        eval_time: 2565s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
       # Before and after: 19 clients in a pool of 20
       - expr: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing"}'
-        eval_time: 420s
+        eval_time: 390s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing"}'
-        eval_time: 1410s
+        eval_time: 1380s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing",job="leasehold",severity="info"}', value: 1}
       # Before and after: store-1 runs a copy of the program with another version
       - expr: 'ALERTS{alertname="LeaseholdMixedVersions",alertstate="firing"}'
-        eval_time: 390s
+        eval_time: 375s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdMixedVersions",alertstate="firing"}'
-        eval_time: 2295s
+        eval_time: 2265s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdMixedVersions",alertstate="firing",job="leasehold",severity="info"}', value: 1}
       # Before and after: a follower is killed
       - expr: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing"}'
-        eval_time: 2880s
+        eval_time: 2580s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing"}'
-        eval_time: 3075s
+        eval_time: 2775s
         exp_samples:
-          - {labels: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing",instance="store-2",job="leasehold",severity="warning"}', value: 1}
+          - {labels: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing",instance="store-1",job="leasehold",severity="warning"}', value: 1}
       # Before and after: a follower is killed
       - expr: 'ALERTS{alertname="LeaseholdNoQuorumMargin",alertstate="firing"}'
-        eval_time: 2895s
+        eval_time: 2580s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNoQuorumMargin",alertstate="firing"}'
-        eval_time: 3120s
+        eval_time: 2805s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoQuorumMargin",alertstate="firing",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the other follower is killed too
       - expr: 'ALERTS{alertname="LeaseholdNoLeader",alertstate="firing"}'
-        eval_time: 3150s
+        eval_time: 2820s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNoLeader",alertstate="firing"}'
-        eval_time: 3285s
+        eval_time: 2940s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoLeader",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
       # Before and after: both frontends are killed
       - expr: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing"}'
-        eval_time: 3150s
+        eval_time: 2820s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing"}'
-        eval_time: 3300s
+        eval_time: 2955s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
     input_series:
       - series: 'leasehold_partner_draining{frontend="calm-fe",instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x222
+        values: _ 0+0x197
       - series: 'leasehold_partner_draining{frontend="fe-a",instance="store-1",job="leasehold"}'
-        values: 0 0 stale _x38 0+0x181
+        values: _ 0+0x25 _ 0+0x6 stale _x163
       - series: 'leasehold_partner_draining{frontend="fe-a",instance="store-3",job="leasehold"}'
-        values: _x3 0+0x37 stale _x181
+        values: _x36 0+0x162
       - series: 'leasehold_partner_draining{frontend="fe-b",instance="store-1",job="leasehold"}'
-        values: 0 1 stale _x38 0+0x181
+        values: _ 0 1 1+0x20 0+0x2 _ 0+0x6 stale _x163
       - series: 'leasehold_partner_draining{frontend="fe-b",instance="store-3",job="leasehold"}'
-        values: _x3 1+0x21 0+0x15 stale _x181
+        values: _x36 0+0x162
       - series: 'leasehold_partner_live{frontend="calm-fe",instance="calm-store",job="leasehold-calm"}'
-        values: 1+0x222
+        values: _ 1+0x197
       - series: 'leasehold_partner_live{frontend="fe-a",instance="store-1",job="leasehold"}'
-        values: 1 1 stale _x38 1+0x171 0+0x9
+        values: _ 1+0x25 _ 1+0x6 stale _x163
       - series: 'leasehold_partner_live{frontend="fe-a",instance="store-3",job="leasehold"}'
-        values: _x3 1+0x37 stale _x181
+        values: _x36 1+0x153 0+0x8
       - series: 'leasehold_partner_live{frontend="fe-b",instance="store-1",job="leasehold"}'
-        values: 1 0 stale _x38 1+0x102 0+0x41 1+0x26 0+0x9
+        values: _ 1 0 0+0x20 1+0x2 _ 1+0x6 stale _x163
       - series: 'leasehold_partner_live{frontend="fe-b",instance="store-3",job="leasehold"}'
-        values: _x3 0+0x21 1+0x15 stale _x181
+        values: _x36 1+0x95 0+0x36 1+0x20 0+0x8
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="calm-fe",job="leasehold-calm"}'
-        values: 31535991+0x222
+        values: _ 31535992+0x197
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="calm-store",job="leasehold-calm"}'
-        values: 31535991+0x222
+        values: _ 31535992+0x197
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="fe-a",job="leasehold"}'
-        values: 31535991+0x30 86430+0x181 stale _x9
+        values: _ 31535992+0x27 86427+0x160 stale _x8
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="fe-b",job="leasehold"}'
-        values: 31535991+0x183 31536183 _ 31536183+0x26 stale _x9
+        values: _ 31535992+0x166 31536167+0x21 stale _x8
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="store-1",job="leasehold"}'
-        values: 31535991 31535991 _ 31535991+0x24 stale _ 31535991+0x192
+        values: _ 31535992+0x25 _ 31535992+0x6 stale _ 31535992+0x136 stale _x24
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="store-2",job="leasehold"}'
-        values: 31535991+0x29 1728029+0x164 stale _x27
+        values: _ 31535992+0x27 1728027+0x160 stale _x8
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="store-3",job="leasehold"}'
-        values: 31535991+0x31 432029+0x8 stale _x2 432029+0x168 stale _x9
+        values: _ 31535992+0x27 432027+0x169
       - series: 'leasehold_frontend_clock_jumps_total{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x222
+        values: _ 0+0x197
       - series: 'leasehold_frontend_clock_jumps_total{instance="fe-a",job="leasehold"}'
-        values: 0+0x212 stale _x9
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_frontend_clock_jumps_total{instance="fe-b",job="leasehold"}'
-        values: 0+0x31 1+0x152 _ 1+0x26 stale _x9
+        values: _ 0+0x27 1+0x160 stale _x8
       - series: 'leasehold_frontend_conflicts_total{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x222
+        values: _ 0+0x197
       - series: 'leasehold_frontend_conflicts_total{instance="fe-a",job="leasehold"}'
-        values: 0+0x212 stale _x9
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_frontend_conflicts_total{instance="fe-b",job="leasehold"}'
-        values: 0+0x184 _ 1+0x26 stale _x9
+        values: _ 0+0x167 1+0x20 stale _x8
+      - series: 'leasehold_frontend_crowded_links{instance="calm-fe",job="leasehold-calm"}'
+        values: _ 0+0x197
+      - series: 'leasehold_frontend_crowded_links{instance="fe-a",job="leasehold"}'
+        values: _ 0+0x27 1+0x160 stale _x8
+      - series: 'leasehold_frontend_crowded_links{instance="fe-b",job="leasehold"}'
+        values: _ 0+0x27 1+0x160 stale _x8
       - series: 'leasehold_frontend_draining{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x222
+        values: _ 0+0x197
       - series: 'leasehold_frontend_draining{instance="fe-a",job="leasehold"}'
-        values: 0+0x212 stale _x9
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_frontend_draining{instance="fe-b",job="leasehold"}'
-        values: 0 1 1+0x22 0+0x159 _ 0+0x26 stale _x9
+        values: _ 0 1 1+0x21 0+0x164 stale _x8
       - series: 'leasehold_frontend_store_in_reach{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x222
+        values: _ 1+0x197
       - series: 'leasehold_frontend_store_in_reach{instance="fe-a",job="leasehold"}'
-        values: 1 1 0 1 1+0x36 0 1 1+0x169 stale _x9
+        values: _ 1+0x26 0 1 1+0x5 0 1 1+0x151 stale _x8
       - series: 'leasehold_frontend_store_in_reach{instance="fe-b",job="leasehold"}'
-        values: 1 1 0 1 1+0x36 0 1 1+0x100 0+0x40 _ 1+0x26 stale _x9
+        values: _ 1+0x26 0 1 1+0x5 0 1 1+0x93 0+0x36 1+0x20 stale _x8
       - series: 'leasehold_network_version{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x222
+        values: _ 1+0x197
       - series: 'leasehold_network_version{instance="calm-store",job="leasehold-calm"}'
-        values: 1+0x222
+        values: _ 1+0x197
       - series: 'leasehold_network_version{instance="fe-a",job="leasehold"}'
-        values: 1+0x145 2+0x66 stale _x9
+        values: _ 1+0x132 2+0x55 stale _x8
       - series: 'leasehold_network_version{instance="fe-b",job="leasehold"}'
-        values: 1+0x184 _ 2+0x26 stale _x9
+        values: _ 1+0x167 2+0x20 stale _x8
       - series: 'leasehold_network_version{instance="store-1",job="leasehold"}'
-        values: 1 1 _ 1+0x24 stale _ 1+0x114 2+0x77
+        values: _ 1+0x25 _ 1+0x6 stale _ 1+0x95 2+0x40 stale _x24
       - series: 'leasehold_network_version{instance="store-2",job="leasehold"}'
-        values: 1+0x144 2+0x49 stale _x27
+        values: _ 1+0x131 2+0x56 stale _x8
       - series: 'leasehold_network_version{instance="store-3",job="leasehold"}'
-        values: 1+0x40 stale _x2 1+0x100 2+0x67 stale _x9
+        values: _ 1+0x132 2+0x64
       - series: 'leasehold_ready{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x222
+        values: _ 1+0x197
       - series: 'leasehold_ready{instance="calm-store",job="leasehold-calm"}'
-        values: 1+0x222
+        values: _ 1+0x197
       - series: 'leasehold_ready{instance="fe-a",job="leasehold"}'
-        values: 1+0x212 stale _x9
+        values: _ 1+0x188 stale _x8
       - series: 'leasehold_ready{instance="fe-b",job="leasehold"}'
-        values: 1 0 0+0x22 1+0x159 _ 1+0x26 stale _x9
+        values: _ 1 0 0+0x21 1+0x164 stale _x8
       - series: 'leasehold_ready{instance="store-1",job="leasehold"}'
-        values: 1 1 _ 1+0x24 stale _ 1+0x192
+        values: _ 1+0x25 _ 1+0x6 stale _ 1+0x136 stale _x24
       - series: 'leasehold_ready{instance="store-2",job="leasehold"}'
-        values: 1+0x194 stale _x27
+        values: _ 1+0x188 stale _x8
       - series: 'leasehold_ready{instance="store-3",job="leasehold"}'
-        values: 1+0x40 stale _x2 1+0x168 stale _x9
+        values: _ 1+0x190 0+0x6
       - series: 'leasehold_store_disk_free_bytes{instance="calm-store",job="leasehold-calm"}'
-        values: 478150656+0x222
+        values: _ 478150656+0x197
       - series: 'leasehold_store_disk_free_bytes{instance="store-1",job="leasehold"}'
-        values: 478150656 478150656 _ 505413632 477102080 477102080+0x22 stale _ 505413632 477102080 477102080+0x190
+        values: _ 478150656 505413632 477102080+0x23 _ 505413632 477102080 477102080+0x4 stale _ 505413632 477102080 477102080+0x134 stale _x24
       - series: 'leasehold_store_disk_free_bytes{instance="store-2",job="leasehold"}'
-        values: 478150656+0x194 stale _x27
+        values: _ 478150656+0x188 stale _x8
       - series: 'leasehold_store_disk_free_bytes{instance="store-3",job="leasehold"}'
-        values: 478150656+0x40 stale _x2 465567744 14680064 14680064+0x37 477102080+0x128 stale _x9
+        values: _ 478150656+0x35 399507456 62914560 41943040+0x37 478150656+0x121
       - series: 'leasehold_store_disk_hangs{instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x222
+        values: _ 0+0x197
       - series: 'leasehold_store_disk_hangs{instance="store-1",job="leasehold"}'
-        values: 0 0 _ 0+0x24 stale _ 0+0x192
+        values: _ 0+0x25 _ 0+0x6 stale _ 0+0x136 stale _x24
       - series: 'leasehold_store_disk_hangs{instance="store-2",job="leasehold"}'
-        values: 0+0x85 1+0x11 0+0x96 stale _x27
+        values: _ 0+0x76 1+0x10 0+0x100 stale _x8
       - series: 'leasehold_store_disk_hangs{instance="store-3",job="leasehold"}'
-        values: 0+0x40 stale _x2 0+0x168 stale _x9
+        values: _ 0+0x197
       - series: 'leasehold_store_disk_size_bytes{instance="calm-store",job="leasehold-calm"}'
-        values: 536870912+0x222
+        values: _ 536870912+0x197
       - series: 'leasehold_store_disk_size_bytes{instance="store-1",job="leasehold"}'
-        values: 536870912 536870912 _ 536870912+0x24 stale _ 536870912+0x192
+        values: _ 536870912+0x25 _ 536870912+0x6 stale _ 536870912+0x136 stale _x24
       - series: 'leasehold_store_disk_size_bytes{instance="store-2",job="leasehold"}'
-        values: 536870912+0x194 stale _x27
+        values: _ 536870912+0x188 stale _x8
       - series: 'leasehold_store_disk_size_bytes{instance="store-3",job="leasehold"}'
-        values: 536870912+0x40 stale _x2 536870912+0x168 stale _x9
+        values: _ 536870912+0x197
       - series: 'leasehold_store_disk_write_seconds_count{instance="calm-store",job="leasehold-calm"}'
-        values: 18 19 24+5x220
+        values: _ 18 20 26+6x195
       - series: 'leasehold_store_disk_write_seconds_count{instance="store-1",job="leasehold"}'
-        values: 34 48 _ 25+20x3 106+20x5 227 247 268 288 309 329 350 370 391 411 432 460 480 501 521 stale _ 31 64 91 111 135+20x3 216 236 257 273 293 314 334 355 375 396 416 437 457 478 498 519 539 560 580 601 621 642 662 683 703 724 744 765 785 806 826 849 869 890 910 931 951 972 992 1013 1033 1054 1074 1095 1115 1142 1163 1184 1204+21x5 1329 1351 1371 1392 1412+20x2 1466 1509 1566 1608 1649 1700 1742 1782 1806 1829 1862 1908 1955 1994 2030 2073 2119 2161 2191 2234 2268 2365 2431+26x3 2529+21x2 2591+20x5 2713 2731 2753 2773 2795 2816 2848 2868 2889 2909 2930 2952 2972 2993 3013 3031 3051 3069 3090 3109 3129 3148 3168+20x3 3250 3268 3288 3308 3330 3347 3366+20x4 3467 3487 3506+20x4 3612+20x3 3693+20x2 3758 3778 3799 3819 3840 3860 3881+20x5 4002 4022 4043 4063 4084 4104 4125 4144 4164 4184 4205 4225 4246 4266 4287 4307 4308+0x9
+        values: _ 30 17 38 60 80 102 122 144 165 187 208 230 250 272 293 315 336 358 379 401 422 443 463 494 514 536 _ 48 85 114 134 156 176 197 stale _ 19 41 61 83 104 125 145 167 188 210 231 253 274 296 317 339 360+21x2 424 445 467 488 510 531 553+21x3 638 659 681 702 724 745 767 788 811 837 862+22x2 927+22x5 1058 1081 1102 1124 1145 1407 1678 1982 2229 2505 2759 2989 3203 3435 3675 3926 4161 4379 4618 4859 5091 5329 5586 5853 6117 6220 6232 6254 6275 6295 6318 6339 6361 6382 6405 6427 6448 6470 6491 6499 6514 6536 6559 6585 6606 6628 6649 6651 6655 6656 6658 6662 6664 6670 6672+1x2 6680 6683 6684 6685 6685 6686 6691 6692 6695 6698 6699 6700 6705 6707 6711 6714 6716 6717 6719 6733 6762+21x5 6895 6917 6938 6960 6981 7003 stale _x24
       - series: 'leasehold_store_disk_write_seconds_count{instance="store-2",job="leasehold"}'
-        values: 28 36 48 64 84+20x4 185+20x3 266 287 307 327 348 368 389 410 430 450 471 492 518 538 559 579 600 626 657 688 709 732 753+20x2 814 834 855 867 891 904 914+10x4 963+10x4 1012+10x6 1081+10x6 1150+10x4 1199+10x4 1248+10x5 1299+0x13 1301 1302 1323 1367 1404 1437 1480 1512 1545 1570 1592 1616 1653 1692 1738 1765 1807 1846 1884 1913 1948 1977 2053 2128 2139 2173 2198+20x3 2279 2299 2320+20x3 2401+20x2 2462 2483 2501 2529 2552 2572 2593 2614 2636+20x2 2695 2712 2732 2752 2770 2789 2810 2829 2849+20x8 3028 3047 3067+19x3 3145 3164 3184+20x4 3290+20x6 3435 3451 3474 3496 3516+20x5 stale _x27
+        values: _ 29 41 63 85 105 127 147 169 190 212 233 255 275 297 318 340 361 383 404 426 447 468 488 517 537 559 580 609 651 686 706 727 747+21x2 806 821 831+10x4 880+10x7 959+10x7 1038+10x9 1137+10x6 1199+0x12 1201 1237 1555 1808 2050 2359 2644 2839 3098 3377 3647 3894 4157 4378 4641 4888 5108 5354 5630 5905 6181 6294 6302 6323 6345 6368 6387 6411 6432 6453 6476 6498 6519 6541 6562 6575 6585 6606 6629 6655 6676 6698 6719 6728 6731+1x2 6738+2x2 6748 6748 6750 6756 6758 6760 6760 6761 6761 6766 6768 6770 6773 6775 6775 6780 6782 6786 6789 6792 6793 6794 6803 6833 6854+21x5 6988 7010 7031 7054 7075 7097 7118 7140 7161+21x2 7225 7246 7268 7289 7311 7332 7354 7375 7397 7418 stale _x8
       - series: 'leasehold_store_disk_write_seconds_count{instance="store-3",job="leasehold"}'
-        values: 27 30 47 60 80+20x2 141 161 182+20x3 263 283 304 324 345 365 386 405 427 447 468 488 516 536 557 577 598 622 654 688 709+22x2 773 793 814+20x2 stale _x2 21 41 62 81 103 123 144 164 185 205 226 246 267 287 308 328 349+20x3 430 450 471 491 512 532 555+20x3 636 656 677 697 718 738 759 779 800 820 847+21x2 909+21x4 1013 1033 1055+20x3 1136 1156 1190 1225 1263+38x2 1378 1409 1439 1460 1484 1521 1560 1610 1637 1679 1716 1752 1781+33x2 1912 1987 2006 2040 2069+20x2 2130 2151 2171 2192 2210 2231 2251 2272 2291 2312 2332 2353 2372 2397 2424 2444 2465 2485 2508+20x2 2565 2586 2604 2623 2641 2663 2683 2701 2720 2741 2761 2781 2800 2821 2841 2861 2880 2900 2918 2938 2957 2976 2996+20x6 3135 3162 3182 3201 3222+20x3 3306 3323 3345+21x3 3428+20x6 3569 3588 3609+20x2 3670 3691 3710+20x2 3771 3791 3812 3832 3853 stale _x9
+        values: _ 31 38 61+21x5 188 209 231+21x3 316 337 359 380 402 423 445 465 486 515 535 557 578 601 647 684 704 725 745+21x2 800 825 846+21x2 910 930 951 972 994 1015 1037 1058 1080 1101 1123 1144 1166 1186 1208 1229 1251 1272 1294 1315 1337 1358 1380 1400 1422 1443 1465 1486 1508 1529 1551 1572 1594 1615 1638 1667 1690 1712 1733+22x5 1864 1887 1908 1930 1951 1964 2315 2605 2910 3241 3555 3784 4069 4357 4646 4902 5157 5402 5707 5973 6209 6476 6760 7041 7321 7433 7442 7463 7485 7505 7527 7549 7572 7593 7615 7636 7658 7679 7701 7718 7723 7744 7768 7794 7815 7837 7858 7870 7871 7875 7875 7881 7883 7884 7891 7891 7893+4x2 7903 7903 7904 7904 7908 7911 7913 7916 7918 7918 7921+4x2 7932 7935 7936 7937 7942 7970 7993+21x5 8128 8150 8171 8193 8214 8236 8257+21x4 8363+21x3 8448 8469 8491+21x3 8577+0x8
       - series: 'leasehold_store_disk_write_seconds_sum{instance="calm-store",job="leasehold-calm"}'
-        values: 0 0 0.01+0x7 0.02+0x6 0.03+0x7 0.04+0x12 0.05+0x7 0.06+0x7 0.07+0x8 0.08+0x7 0.09+0x12 0.1+0x9 0.11+0x8 0.12+0x8 0.13+0x7 0.14+0x12 0.15+0x13 0.16+0x6 0.17+0x9 0.18+0x4 0.19+0x9 0.2+0x5 0.21+0x10 0.22+0x6 0.23+0x12 0.24+0x6
+        values: _ 0+0x4 0.01+0x11 0.02+0x10 0.03+0x10 0.04+0x11 0.05+0x11 0.06+0x11 0.07+0x11 0.08+0x11 0.09+0x12 0.1+0x12 0.11+0x10 0.12+0x9 0.13+0x10 0.14+0x11 0.15+0x10 0.16+0x10 0.17+0x6
       - series: 'leasehold_store_disk_write_seconds_sum{instance="store-1",job="leasehold"}'
-        values: 0 0.01 _ 0.03 0.03 0.04+0x2 0.05 0.05 0.06+0x2 0.07 0.07 0.08 0.08 0.09+0x2 0.1+0x3 0.11+0x2 0.12 stale _ 0.09 0.1 0.11 0.12+0x2 0.13 0.14 0.15 0.15 0.16 0.17 0.18 0.19 0.2+0x2 0.21 0.21 0.22+0x2 0.23 0.23 0.24 0.25 0.26 0.27+0x2 0.28 0.29 0.29 0.3+0x2 0.31+0x2 0.32 0.32 0.33 0.33 0.34+0x3 0.35+0x2 0.36 0.37 0.38 0.38 0.39+0x2 0.4 0.4 0.41 0.41 0.42 0.43 0.44+0x2 0.45+0x2 0.46 0.47 0.5 0.54 0.55 0.56 0.57 0.57 0.58 0.59 0.61 0.62 0.63 0.65 0.65 0.67 0.69 0.72 0.73 0.74 0.75 0.77 0.78 0.79 0.79 0.8 0.81+0x2 0.82+0x2 0.83 0.83 0.84+0x2 0.85 0.85 0.86+0x2 0.87+0x2 0.88 0.88 0.89 0.89 0.9+0x2 0.91 0.92 0.93 0.93 0.94+0x2 0.95 0.96 0.96 0.97 0.97 0.98 0.98 1.01 1.02 1.03 1.03 1.04 1.04 1.05+0x2 1.06+0x2 1.07+0x2 1.08 1.09 1.09 1.1 1.1 1.11 1.11 1.12 1.12 1.13 1.14 1.15 1.16 1.16 1.17 1.17 1.18 1.18 1.19 1.19 1.2 1.21+0x2 1.22 1.23 1.24 1.24 1.25 1.25 1.26 1.26 1.27+0x10
+        values: _ 0 0.04 0.05+0x2 0.07 0.08 0.1 0.11 0.11 0.12 0.12 0.13 0.13 0.15 0.15 0.16+0x2 0.17 0.17 0.18 0.19+0x2 0.2 _ 0.02 0.02 0.03 0.03 0.04+0x2 stale _ 0.03+0x2 0.04+0x3 0.05+0x2 0.06+0x2 0.07+0x2 0.08+0x3 0.09+0x3 0.1+0x2 0.11+0x3 0.12+0x2 0.13+0x2 0.14+0x2 0.15+0x2 0.16+0x2 0.17+0x2 0.18+0x2 0.19 0.2 0.22 0.25 0.26 0.28 0.31 0.33 0.35 0.37 0.39 0.41 0.43 0.45 0.47 0.49 0.5 0.53 0.55 0.57 0.58 0.59 0.6+0x3 0.61+0x2 0.62+0x3 0.63+0x4 0.64+0x2 0.65+0x16 0.66+0x15 0.67 0.67 0.68+0x2 0.69+0x2 0.7+0x2 stale _x24
       - series: 'leasehold_store_disk_write_seconds_sum{instance="store-2",job="leasehold"}'
-        values: 0 0 0.01+0x3 0.02 0.03 0.03 0.04 0.04 0.05 0.06 0.06 0.07 0.07 0.08 0.08 0.09+0x2 0.1+0x2 0.11 0.11 0.12 0.12 0.13 0.13 0.14 0.15 0.15 0.16 0.16 0.17 0.17 0.18+0x2 0.19 0.19 0.2 0.72 1.74 2.75 3.76 4.76 5.77 6.69 7.7 8.72 9.74 10.76 11.69 12.71 13.73 14.74 15.75 16.76 17.78 18.69 19.69 20.72 21.72 22.75 23.76 24.77 25.68 26.7 27.72 28.74 29.75 30.68 31.69 32.7 33.72 34.76 35.67 36.68 37.69 38.69 39.7 40.71 40.81+0x13 55.16 55.17 55.18 55.19 55.2 55.21 55.22 55.23 55.24 55.24 55.25 55.26 55.27 55.29 55.29 55.3 55.32 55.34 55.34 55.35 55.37 55.39 55.4 55.42 55.42 55.43+0x2 55.44+0x2 55.45+0x2 55.46+0x2 55.47+0x2 55.48+0x3 55.49 55.49 55.5+0x2 55.51+0x2 55.58 55.58 55.59 55.59 55.6+0x2 55.61 55.61 55.62+0x2 55.63 55.63 55.65 55.65 55.66 55.67+0x2 55.68 55.68 55.69+0x2 55.7 55.7 55.71 55.71 55.72 55.72 55.73 55.74 55.74 55.75 55.76 55.76 55.77 55.77 55.78 55.79+0x3 55.8 stale _x27
+        values: _ 0 0 0.01+0x2 0.02+0x2 0.03+0x4 0.04+0x2 0.05 0.05 0.06+0x3 0.07+0x2 0.08+0x2 0.09 0.09 0.1+0x3 0.11 0.11 0.51 1.53 2.53 3.54 4.55 5.56 6.47 7.48 8.48 9.5 10.5 11.51 12.52 13.53 14.44 15.45 16.46 17.48 18.49 19.5 20.51 21.52 22.43 23.44 24.45 25.46 26.46 27.47 28.48 29.48 30.49 31.49 32.4 33.41 34.43 35.43 36.44 37.44 38.44 38.65+0x12 52.27 52.27 52.29 52.31 52.33 52.35 52.37 52.39 52.41 52.43 52.45 52.46 52.48 52.49 52.51 52.53 52.54 52.57 52.58 52.59 52.61 52.62 52.63+0x2 52.64+0x2 52.65+0x3 52.66+0x4 52.67+0x2 52.68+0x6 52.69+0x25 52.7+0x2 52.71+0x3 52.72+0x3 52.73+0x3 52.74+0x3 52.75+0x5 52.76+0x2 stale _x8
       - series: 'leasehold_store_disk_write_seconds_sum{instance="store-3",job="leasehold"}'
-        values: 0 0 0.01 0.02+0x3 0.03 0.03 0.04 0.05+0x2 0.06+0x2 0.07 0.07 0.08 0.08 0.09 0.09 0.1 0.1 0.11 0.12 0.12 0.13+0x2 0.14 0.15 0.16 0.16 0.17+0x2 0.19 0.2 0.2 0.21 stale _x2 0.07 0.08 0.08 0.09 0.09 0.1+0x2 0.11 0.11 0.12+0x2 0.13+0x3 0.14 0.14 0.15+0x2 0.16 0.16 0.17 0.17 0.18 0.18 0.19 0.19 0.2+0x3 0.21+0x2 0.22+0x2 0.23 0.23 0.25+0x2 0.26 0.26 0.27 0.27 0.29 0.29 0.3+0x2 0.31 0.31 0.33 0.33 0.34 0.35 0.36 0.37 0.39 0.4 0.41 0.44 0.45 0.46 0.47 0.5 0.53 0.54 0.56 0.58 0.59 0.6 0.62 0.64+0x2 0.65 0.65 0.66+0x2 0.67 0.67 0.68+0x3 0.69+0x2 0.7+0x2 0.71+0x3 0.72 0.72 0.73 0.78 0.8 0.81+0x2 0.83 0.84 0.84 0.85+0x2 0.86+0x2 0.87 0.88 0.89+0x2 0.9 0.9 0.91 0.92 0.93+0x2 0.94+0x2 0.95+0x2 0.96 0.96 0.97 0.97 0.98+0x2 0.99 0.99 1+0x2 1.01 1.01 1.02+0x2 1.03 1.03 1.04 1.04 1.05 1.06 1.06 1.07 1.07 1.08 1.08 1.1 1.11+0x2 1.12 stale _x9
+        values: _ 0 0 0.01+0x3 0.02 0.02 0.03+0x2 0.04 0.04 0.05+0x3 0.06+0x3 0.07 0.07 0.08+0x2 0.09 0.09 0.1+0x2 0.11+0x2 0.12+0x2 0.13+0x2 0.14 0.15 0.15 0.17 0.18 0.19 0.2 0.2 0.21 0.22 0.23+0x2 0.24+0x2 0.25+0x2 0.26+0x3 0.27 0.28 0.28 0.29 0.29 0.3+0x2 0.31 0.31 0.32 0.33 0.34 0.35+0x2 0.36+0x2 0.37+0x2 0.38 0.38 0.39+0x2 0.42 0.45 0.48 0.5 0.53 0.57 0.59 0.62 0.63 0.66 0.71 0.73 0.76 0.78 0.81 0.83 0.85 0.87 0.89 0.91 0.91 0.92 0.92 0.93+0x2 0.94 0.94 0.95+0x3 0.96+0x2 0.97+0x2 0.98+0x2 0.99+0x6 1+0x17 1.01+0x5 1.02 1.02 1.03 1.04 1.04 1.05 1.05 1.06+0x2 1.07 1.08+0x3 1.09+0x2 1.1+0x3 1.11+0x4 1.12+0x8
       - series: 'leasehold_store_history_failing{instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x222
+        values: _ 0+0x197
       - series: 'leasehold_store_history_failing{instance="store-1",job="leasehold"}'
-        values: 0 0 _ 0+0x24 stale _ 0+0x192
+        values: _ 0+0x25 _ 0+0x6 stale _ 0+0x136 stale _x24
       - series: 'leasehold_store_history_failing{instance="store-2",job="leasehold"}'
-        values: 0+0x194 stale _x27
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_store_history_failing{instance="store-3",job="leasehold"}'
-        values: 0+0x40 stale _x2 0 1 1+0x37 0+0x128 stale _x9
+        values: _ 0+0x37 1+0x37 0+0x121
       - series: 'leasehold_store_is_leader{instance="calm-store",job="leasehold-calm"}'
-        values: 1+0x222
+        values: _ 1+0x197
       - series: 'leasehold_store_is_leader{instance="store-1",job="leasehold"}'
-        values: 1 1 _ 0+0x24 stale _ 0+0x10 1+0x181
+        values: _ 1+0x25 _ 1+0x6 stale _ 0+0x136 stale _x24
       - series: 'leasehold_store_is_leader{instance="store-2",job="leasehold"}'
-        values: 0+0x194 stale _x27
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_store_is_leader{instance="store-3",job="leasehold"}'
-        values: 0+0x2 1+0x37 stale _x2 0+0x168 stale _x9
+        values: _ 0+0x34 1+0x155 0+0x6
       - series: 'leasehold_store_quorum_margin{instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x222
+        values: _ 0+0x197
       - series: 'leasehold_store_quorum_margin{instance="store-1",job="leasehold"}'
-        values: 1 1 stale _x38 0 0 1+0x45 0+0x8 1+0x98 0+0x25
+        values: _ 1+0x25 _ 1+0x6 stale _x163
       - series: 'leasehold_store_quorum_margin{instance="store-3",job="leasehold"}'
-        values: _x3 1+0x37 stale _x181
+        values: _x36 0 1 1+0x43 0+0x7 1+0x86 0+0x14 stale _x6
       - series: 'leasehold_store_voters{instance="calm-store",job="leasehold-calm"}'
-        values: 1+0x222
+        values: _ 1+0x197
       - series: 'leasehold_store_voters{instance="store-1",job="leasehold"}'
-        values: 3 3 _ 3+0x24 stale _ 3+0x192
+        values: _ 3+0x25 _ 3+0x6 stale _ 3+0x136 stale _x24
       - series: 'leasehold_store_voters{instance="store-2",job="leasehold"}'
-        values: 3+0x194 stale _x27
+        values: _ 3+0x188 stale _x8
       - series: 'leasehold_store_voters{instance="store-3",job="leasehold"}'
-        values: 3+0x40 stale _x2 3+0x168 stale _x9
+        values: _ 3+0x197
       - series: 'leasehold_time_seconds{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+15x222
+        values: _ 15+15x197
       - series: 'leasehold_time_seconds{instance="calm-store",job="leasehold-calm"}'
-        values: 0+15x222
+        values: _ 15+15x197
       - series: 'leasehold_time_seconds{instance="fe-a",job="leasehold"}'
-        values: 0+15x98 1486 1500 1515+15x111 stale _x9
+        values: _ 15+15x188 stale _x8
       - series: 'leasehold_time_seconds{instance="fe-b",job="leasehold"}'
-        values: 0+15x31 540+15x152 _ 2850+15x26 stale _x9
+        values: _ 15+15x26 480+15x161 stale _x8
       - series: 'leasehold_time_seconds{instance="store-1",job="leasehold"}'
-        values: 0 15 _ 45+15x24 stale _ 450+15x192
+        values: _ 15+15x25 _ 420+15x6 stale _ 555+15x136 stale _x24
       - series: 'leasehold_time_seconds{instance="store-2",job="leasehold"}'
-        values: 0+15x194 stale _x27
+        values: _ 15+15x188 stale _x8
       - series: 'leasehold_time_seconds{instance="store-3",job="leasehold"}'
-        values: 0+15x40 stale _x2 660+15x168 stale _x9
+        values: _ 15+15x197
       - series: 'leasehold_warnings{instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x222
+        values: _ 0+0x197
       - series: 'leasehold_warnings{instance="store-1",job="leasehold"}'
-        values: 0 0 stale _x38 2+0x2 4+0x38 2+0x16 1+0x39 2+0x56 3+0x15 4+0x9
+        values: _ 0+0x25 _ 0 2 3+0x4 stale _x163
       - series: 'leasehold_warnings{instance="store-3",job="leasehold"}'
-        values: _x3 0+0x28 1+0x8 stale _x181
+        values: _x36 3 3 4 6 6+0x36 4+0x13 3+0x27 4+0x4 3+0x2 4 5 5+0x2 4+0x4 3+0x31 4+0x7 5+0x12 4+0x8
       - series: 'up{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x222
+        values: _ 1+0x197
       - series: 'up{instance="calm-store",job="leasehold-calm"}'
-        values: 1+0x222
+        values: _ 1+0x197
       - series: 'up{instance="fe-a",job="leasehold"}'
-        values: 1+0x212 0+0x9
+        values: _ 1+0x188 0+0x8
       - series: 'up{instance="fe-b",job="leasehold"}'
-        values: 1+0x184 _ 1+0x26 0+0x9
+        values: _ 1+0x188 0+0x8
       - series: 'up{instance="store-1",job="leasehold"}'
-        values: 1 1 0 1 1+0x23 0 0 1+0x192
+        values: _ 1+0x25 0 1 1+0x5 0 0 1+0x136 0+0x24
       - series: 'up{instance="store-2",job="leasehold"}'
-        values: 1+0x194 0+0x27
+        values: _ 1+0x188 0+0x8
       - series: 'up{instance="store-3",job="leasehold"}'
-        values: 1+0x40 0+0x2 1+0x168 0+0x9
+        values: _ 1+0x197
       - series: 'leasehold_store_conflicts_total{instance="calm-store",job="leasehold-calm",kind="two_clients"}'
-        values: 0+0x222
+        values: _ 0+0x197
       - series: 'leasehold_store_conflicts_total{instance="store-1",job="leasehold",kind="two_clients"}'
-        values: 0 0 _ 0+0x24 stale _ 0+0x154 1+0x37
+        values: _ 0+0x25 _ 0+0x6 stale _ 0+0x130 1+0x5 stale _x24
       - series: 'leasehold_store_conflicts_total{instance="store-2",job="leasehold",kind="two_clients"}'
-        values: 0+0x184 1+0x9 stale _x27
+        values: _ 0+0x167 1+0x20 stale _x8
       - series: 'leasehold_store_conflicts_total{instance="store-3",job="leasehold",kind="two_clients"}'
-        values: 0+0x40 stale _x2 0+0x140 1+0x27 stale _x9
+        values: _ 0+0x167 1+0x29
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="calm-fe",job="leasehold-calm",pool="lan"}'
-        values: 86395 86393 86400+0x220
+        values: _ 86395 86394 86400+0x195
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="guests"}'
-        values: 86399 86399 86400+0x38 86399 86400 86400+0x66 86399+0x10 86400+0x3 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86400 86400+0x71 stale _x9
+        values: _ 86400 86399 86400+0x86 86399+0x20 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86400 86399 86400 86400 86399 86400-1x2 86399 86400 86399 86399 86398+1x2 86400 86399 86400 86400 86399 86398 86400 86399 86400 86400 86399 86398 86399 86400 86400+0x26 stale _x8
+      - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="hall"}'
+        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="lab"}'
-        values: 39 39 40+0x38 39 40 40+0x66 39+0x10 40+0x3 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 40 40+0x71 stale _x9
+        values: _ 40 39 40+0x86 39+0x20 40 39 40 39 40 39 40 39 40 39 40 39 40 39 39 38 39 38 39 38 39 38 39 40 39 40 40 39 40-1x2 39 40 39 39 38+1x2 40 39 40 40 39 38 40 39 40 40 39 38 39 40 40+0x26 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="lan"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x9
+        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="printer"}'
-        values: 86399 86399 86400+0x38 86399 86400 86400+0x66 86399+0x10 86400+0x3 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86400 86400+0x71 stale _x9
+        values: _ 86400 86399 86400+0x86 86399+0x20 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86400 86399 86400 86400 86399 86400-1x2 86399 86400 86399 86399 86398+1x2 86400 86399 86400 86400 86399 86398 86400 86399 86400 86400 86399 86398 86399 86400 86400+0x26 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="guests"}'
-        values: 86400 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86399 86398 86399 86398+1x2 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86399 86399 86398 86399 86398 86399 86399 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86400+0x14 86399+0x2 86400 86400 86399 86400 86400+0x16 86399 86398 86399-1x41 _ 86399+0x2 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86399 86398 86399 86398 86399 86398 86399 86400 86399 86400 86399 stale _x9
+        values: _ 86399 86400 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86399 86398 86399 86398 86400 86400 86399 86398 86399 86398 86399 86398 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86400 86400 86400 86399 86400 86399 86400 86400 86400 86399 86400 86399 86400 86399 86400 86399+0x12 86400+0x3 86399 86400 86400+0x14 86399 86400 86400+0x5 86399-1x35 86400 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 stale _x8
+      - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="hall"}'
+        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="lab"}'
-        values: 40 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 39 38 39 38+1x2 39 40 39 40 39 40 39 40 39 40 39 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 39 39 38 39 38 39 39 39 38 39 38 39 38 39 38+1x2 40+0x14 39+0x2 40 40 39 40 40+0x16 39 38 39-1x39 0 0 _ 39+0x2 38 39 38 39 38 39 38 39 38 39 38+1x2 39 38 39 38 39 38 39 40 39 40 39 stale _x9
+        values: _ 39 40 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 39 38 39 38 40 40 39 38 39 38 39 38 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 40 40 40 39 40 39 40 40 40 39 40 39 40 39 40 39+0x12 40+0x3 39 40 40+0x14 39 40 40+0x5 39-1x35 40 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="lan"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x9
+        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="printer"}'
-        values: 86400 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86399 86398 86399 86398+1x2 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86399 86399 86398 86399 86398 86399 86399 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86400+0x14 86399+0x2 86400 86400 86399 86400 86400+0x16 86399 86398 86399-1x41 _ 86399+0x2 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86399 86398 86399 86398 86399 86398 86399 86400 86399 86400 86399 stale _x9
+        values: _ 86399 86400 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86399 86398 86399 86398 86400 86400 86399 86398 86399 86398 86399 86398 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86400 86400 86400 86399 86400 86399 86400 86400 86400 86399 86400 86399 86400 86399 86400 86399+0x12 86400+0x3 86399 86400 86400+0x14 86399 86400 86400+0x5 86399-1x35 86400 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="calm-fe",job="leasehold-calm",pool="lan"}'
-        values: 86400+0x222
+        values: _ 86400+0x197
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="guests"}'
-        values: 86400+0x212 stale _x9
+        values: _ 86400+0x188 stale _x8
+      - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="hall"}'
+        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="lab"}'
-        values: 40+0x212 stale _x9
+        values: _ 40+0x188 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="lan"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x9
+        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="printer"}'
-        values: 86400+0x212 stale _x9
+        values: _ 86400+0x188 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="guests"}'
-        values: 86400+0x184 _ 86400+0x26 stale _x9
+        values: _ 86400+0x188 stale _x8
+      - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="hall"}'
+        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="lab"}'
-        values: 40+0x184 _ 40+0x26 stale _x9
+        values: _ 40+0x188 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="lan"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x9
+        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="printer"}'
-        values: 86400+0x184 _ 86400+0x26 stale _x9
+        values: _ 86400+0x188 stale _x8
       - series: 'leasehold_pool_free_slots{instance="calm-store",job="leasehold-calm",pool="lan"}'
-        values: 18446744073709552000+0x205 18446744073709550000+0x16
+        values: _ 18446744073709552000+0x197
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="guests"}'
-        values: 20 20 stale _x38 1+0x41 0+0x139
+        values: _ 20+0x25 _ 14 4 1+0x4 stale _x163
+      - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="hall"}'
+        values: _ 18446744073709552000+0x25 _ 18446744073709552000+0x6 stale _x163
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="lab"}'
-        values: 256 256 stale _x38 256+0x143 171+0x37
+        values: _ 256+0x25 _ 256+0x6 stale _x163
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="lan"}'
-        values: 18446744073709552000 18446744073709552000 stale _x38 18446744073709552000+0x10 18446744073709550000+0x48 18446744073709548000+0x2 18446744073709545000+0x2 18446744073709543000+0x2 18446744073709541000 18446744073709541000 18446744073709540000+0x2 18446744073709537000 18446744073709537000 18446744073709535000 18446744073709535000 18446744073709533000+0x15 18446744073709531000+0x87
+        values: _ 18446744073709552000+0x25 _ 18446744073709552000+0x6 stale _x163
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="printer"}'
-        values: 1 1 stale _x38 1+0x98 0+0x82
+        values: _ 1+0x25 _ 1+0x6 stale _x163
       - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="guests"}'
-        values: _x3 20+0x26 18 8 1+0x8 stale _x181
+        values: _x36 1+0x39 0+0x122
+      - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="hall"}'
+        values: _x36 18446744073709552000+0x162
       - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="lab"}'
-        values: _x3 256+0x37 stale _x181
+        values: _x36 256+0x132 171+0x29
       - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="lan"}'
-        values: _x3 18446744073709552000+0x37 stale _x181
+        values: _x36 18446744073709552000+0x16 18446744073709550000+0x38 18446744073709548000+0x2 18446744073709545000+0x2 18446744073709543000 18446744073709543000 18446744073709541000 18446744073709541000 18446744073709540000 18446744073709540000 18446744073709537000+0x2 18446744073709535000 18446744073709535000 18446744073709533000+0x34 18446744073709531000+0x54
       - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="printer"}'
-        values: _x3 1+0x37 stale _x181
+        values: _x36 1+0x91 0+0x70
       - series: 'leasehold_pool_slots{instance="calm-store",job="leasehold-calm",pool="lan"}'
-        values: 18446744073709552000+0x222
+        values: _ 18446744073709552000+0x197
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="guests"}'
-        values: 20 20 stale _x38 20+0x181
+        values: _ 20+0x25 _ 20+0x6 stale _x163
+      - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="hall"}'
+        values: _ 18446744073709552000+0x25 _ 18446744073709552000+0x6 stale _x163
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="lab"}'
-        values: 256 256 stale _x38 256+0x181
+        values: _ 256+0x25 _ 256+0x6 stale _x163
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="lan"}'
-        values: 18446744073709552000 18446744073709552000 stale _x38 18446744073709552000+0x181
+        values: _ 18446744073709552000+0x25 _ 18446744073709552000+0x6 stale _x163
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="printer"}'
-        values: 1 1 stale _x38 1+0x181
+        values: _ 1+0x25 _ 1+0x6 stale _x163
       - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="guests"}'
-        values: _x3 20+0x37 stale _x181
+        values: _x36 20+0x162
+      - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="hall"}'
+        values: _x36 18446744073709552000+0x162
       - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="lab"}'
-        values: _x3 256+0x37 stale _x181
+        values: _x36 256+0x162
       - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="lan"}'
-        values: _x3 18446744073709552000+0x37 stale _x181
+        values: _x36 18446744073709552000+0x162
       - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="printer"}'
-        values: _x3 1+0x37 stale _x181
+        values: _x36 1+0x162
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="outbox_full"}'
-        values: 0+0x222
+        values: _ 0+0x197
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="refused_by_kernel"}'
-        values: 0+0x222
+        values: _ 0+0x197
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="send_buffer_full"}'
-        values: 0+0x222
+        values: _ 0+0x197
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="too_late"}'
-        values: 0+0x222
+        values: _ 0+0x197
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="outbox_full"}'
-        values: 0+0x212 stale _x9
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="refused_by_kernel"}'
-        values: 0+0x121 646 1299 1839 2188 2226 2268 2307 2347 2388 2426 2467 2506 2548+40x3 2707 2746 2773+0x72 stale _x9
+        values: _ 0+0x109 773 1532 2272 2824 3226 3441 3482 3521 3562 3581 3581+0x3 3632 3662 3702 3720 3720+0x60 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="send_buffer_full"}'
-        values: 0+0x212 stale _x9
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="too_late"}'
-        values: 0+0x212 stale _x9
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="outbox_full"}'
-        values: 0+0x184 _ 0+0x26 stale _x9
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="refused_by_kernel"}'
-        values: 0+0x184 _ 0+0x26 stale _x9
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="send_buffer_full"}'
-        values: 0+0x184 _ 0+0x26 stale _x9
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="too_late"}'
-        values: 0+0x184 _ 0+0x26 stale _x9
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_frontend_datagrams_dropped_total{instance="calm-fe",job="leasehold-calm",reason="receive_buffer_full"}'
-        values: 0+0x222
+        values: _ 0+0x197
       - series: 'leasehold_frontend_datagrams_dropped_total{instance="fe-a",job="leasehold",reason="receive_buffer_full"}'
-        values: 0+0x99 225 822 1568 2526 2526 3603 4727 5918 7223 8613 10188 10188 13095 14577 14577 17376 17376 18873 20425 21966 23536 24684 24684+0x90 stale _x9
+        values: _ 0+0x89 348 1017 1693 2590 3502 3502 5393 6432 6432 7504 8563 10685 11807 12900 12900 14023 15162 16334 18634 18634 19781+0x78 stale _x8
       - series: 'leasehold_frontend_datagrams_dropped_total{instance="fe-b",job="leasehold",reason="receive_buffer_full"}'
-        values: 0+0x184 _ 0+0x26 stale _x9
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="autonomy_ended"}'
-        values: 0+0x222
+        values: _ 0+0x197
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="overload"}'
-        values: 0+0x222
+        values: _ 0+0x197
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="ranges_dry"}'
-        values: 0+0x222
+        values: _ 0+0x197
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="waited_too_long"}'
-        values: 0+0x222
+        values: _ 0+0x197
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="autonomy_ended"}'
-        values: 0+0x212 stale _x9
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="overload"}'
-        values: 0+0x212 stale _x9
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="ranges_dry"}'
-        values: 0+0x212 stale _x9
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="waited_too_long"}'
-        values: 0+0x212 stale _x9
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="autonomy_ended"}'
-        values: 0+0x184 _ 0+0x26 stale _x9
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="overload"}'
-        values: 0+0x184 _ 0+0x26 stale _x9
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="ranges_dry"}'
-        values: 0+0x84 2+0x63 12 43 79 138 199 258 325 404 465 524 553 580 613 641 654 671 698 732 752 784 820 847 859 862 862+0x4 866 874 884+0x4 _ 884+0x26 stale _x9
+        values: _ 0 0 9+0x74 11+0x59 32 62 109 169 228 288 358 434 494 539 569 602 631 654 661+28x2 739 775 801 832 860 869 871+0x4 872 874 878 884 884+0x19 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="waited_too_long"}'
-        values: 0+0x184 _ 0+0x26 stale _x9
+        values: _ 0+0x188 stale _x8
       - series: 'leasehold_build_info{instance="calm-fe",job="leasehold-calm",version="0.2.0"}'
-        values: 1+0x222
+        values: _ 1+0x197
       - series: 'leasehold_build_info{instance="calm-store",job="leasehold-calm",version="0.2.0"}'
-        values: 1+0x222
+        values: _ 1+0x197
       - series: 'leasehold_build_info{instance="fe-a",job="leasehold",version="0.2.0"}'
-        values: 1+0x212 stale _x9
+        values: _ 1+0x188 stale _x8
       - series: 'leasehold_build_info{instance="fe-b",job="leasehold",version="0.2.0"}'
-        values: 1+0x184 _ 1+0x26 stale _x9
+        values: _ 1+0x188 stale _x8
       - series: 'leasehold_build_info{instance="store-1",job="leasehold",version="0.2.0"}'
-        values: 1 1 _ 1+0x24 stale _x194
+        values: _ 1+0x25 stale _x171
       - series: 'leasehold_build_info{instance="store-1",job="leasehold",version="0.2.1"}'
-        values: _x30 1+0x192
+        values: _x28 1+0x6 stale _ 1+0x136 stale _x24
       - series: 'leasehold_build_info{instance="store-2",job="leasehold",version="0.2.0"}'
-        values: 1+0x194 stale _x27
+        values: _ 1+0x188 stale _x8
       - series: 'leasehold_build_info{instance="store-3",job="leasehold",version="0.2.0"}'
-        values: 1+0x40 stale _x2 1+0x168 stale _x9
+        values: _ 1+0x197

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use leasehold_proto::histogram::Histogram;
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::v1::FrontendActivity;
+use leasehold_proto::v1::{FrontendActivity, ProcessInfo};
 
 use crate::engine::budget::SurvivalBudget;
 use crate::engine::leases::LeasesStatus;
@@ -41,8 +41,30 @@ pub struct FrontendFigures {
 }
 
 impl FrontendFigures {
-    /// The few figures that heartbeats carry to the store, for `leasehold top`.
-    pub(super) fn activity(&self) -> FrontendActivity {
+    /// What heartbeats carry to the store: a few figures for `leasehold top`, and problems for `admin status`.
+    pub(super) fn report(&self) -> ProcessInfo {
+        let problems = self.crowded_links().into_iter().collect();
+        ProcessInfo { activity: Some(self.activity()), problems, ..ProcessInfo::default() }
+    }
+
+    /// Names only the fullest link, since the store takes few problems of one process.
+    fn crowded_links(&self) -> Option<String> {
+        let crowded = &self.budget.crowded;
+        let fullest =
+            crowded.iter().max_by_key(|link| u64::from(link.leases) * 1000 / u64::from(link.max.max(1)))?;
+        let others = match crowded.len() {
+            1 => String::new(),
+            all => {
+                format!(". {all} links are at or near their limit: `leasehold frontend-status` lists them")
+            }
+        };
+        Some(format!(
+            "{} Ended leases count until they are free. Raise the limit in the network file{others}",
+            fullest.sentence()
+        ))
+    }
+
+    fn activity(&self) -> FrontendActivity {
         let pools = self.budget.pools.iter().filter(|pool| pool.slots_owned > 0);
         let scarcest = pools.min_by_key(|pool| (pool.lasts(), pool.new_leases));
         FrontendActivity {

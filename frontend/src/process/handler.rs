@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use leasehold_proto::session::{FromStore, ToStore};
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::v1::FrontendActivity;
+use leasehold_proto::v1::ProcessInfo;
 use tokio::sync::{mpsc, watch};
 
 use super::config::FrontendInterface;
@@ -94,7 +94,7 @@ pub(super) struct Parts {
     /// Receives the figures once a second.
     pub(super) figures: watch::Sender<Option<Arc<FrontendFigures>>>,
     /// Receives a few of them, for heartbeats.
-    pub(super) activity: watch::Sender<Option<FrontendActivity>>,
+    pub(super) report: watch::Sender<ProcessInfo>,
     /// Held as long as anything may be sent (R6).
     pub(super) _host_lock: Option<HostLock>,
     /// Dropped with the handler. The receiver then knows that the packet thread has ended.
@@ -346,7 +346,7 @@ impl EngineHandler {
             takeovers: self.reporter.takeovers,
             clock_jumps: self.clock_jumps,
         };
-        self.parts.activity.send_replace(Some(figures.activity()));
+        self.parts.report.send_replace(figures.report());
         self.parts.figures.send_replace(Some(Arc::new(figures)));
     }
 

@@ -113,7 +113,7 @@ impl FrontendProcess {
         let (alive, ended) = watch::channel(());
         let (budget, published) = watch::channel(None);
         let (figures, figures_read) = watch::channel(None);
-        let (activity, activity_read) = watch::channel(None);
+        let (report, report_read) = watch::channel(Default::default());
         let (state, session) = watch::channel(SessionState::Searching { problem: None });
         let mut engine = Engine::new(Settings {
             frontend: config.frontend.clone(),
@@ -133,7 +133,7 @@ impl FrontendProcess {
             session: session.clone(),
             budget,
             figures,
-            activity,
+            report,
             _host_lock: host_lock,
             _alive: alive,
         });
@@ -164,7 +164,7 @@ impl FrontendProcess {
             cluster: config.cluster,
             stores: config.stores,
             security: config.security,
-            activity: activity_read,
+            report: report_read,
         };
         runtime.spawn(keep_session_running(session_config, session_inbox, state));
         if let Some(listener) = status_listener {

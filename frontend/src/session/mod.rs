@@ -26,7 +26,7 @@ mod task;
 pub(crate) mod tests;
 
 use leasehold_proto::tls::Security;
-use leasehold_proto::v1::FrontendActivity;
+use leasehold_proto::v1::ProcessInfo;
 use leasehold_proto::words::Epoch;
 use tokio::sync::watch;
 
@@ -43,8 +43,8 @@ pub struct SessionConfig {
     pub stores: Vec<String>,
     /// How connections are protected.
     pub security: Security,
-    /// The latest counts of the packet thread, which heartbeats carry.
-    pub activity: watch::Receiver<Option<FrontendActivity>>,
+    /// The latest counts and problems of the packet thread, which heartbeats carry.
+    pub report: watch::Receiver<ProcessInfo>,
 }
 
 /// The state of the session, for people.

@@ -172,8 +172,8 @@ async fn exchange(
     // half has ended. So it must end with this function; otherwise the store would still see a caller that is long
     // gone.
     let (_talking, silenced) = oneshot::channel::<()>();
-    let (security, activity, mut process_due) =
-        (config.security.clone(), config.activity.clone(), Instant::now());
+    let (security, report, mut process_due) =
+        (config.security.clone(), config.report.clone(), Instant::now());
     let outgoing = ReceiverStream::new(queue).take_until(silenced).map(move |message| {
         noted.note_sent(&message, Instant::now());
         let mut raw = v1::FrontendMessage::from(&message);
@@ -181,8 +181,9 @@ async fn exchange(
             && Instant::now() >= process_due
         {
             process_due = Instant::now() + PROCESS_TOLD_EACH;
-            let activity = activity.borrow().clone();
-            heartbeat.process = Some(v1::ProcessInfo { activity, ..v1::ProcessInfo::own(&security) });
+            let v1::ProcessInfo { activity, problems, .. } = report.borrow().clone();
+            let own = v1::ProcessInfo { activity, ..v1::ProcessInfo::own(&security) };
+            heartbeat.process.insert(own).problems.extend(problems);
         }
         raw
     });

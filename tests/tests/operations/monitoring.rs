@@ -6,7 +6,7 @@ use std::os::unix::net::UnixDatagram;
 use std::process::{Command, Stdio};
 
 use leasehold::local::LocalCluster;
-use leasehold_tests::cluster::{Ending, NETWORK, binary, configure, lay_out};
+use leasehold_tests::cluster::{Ending, NETWORK, binary, configure, lay_out, serving};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
@@ -43,6 +43,22 @@ fn documented() -> BTreeSet<String> {
 fn findings(cluster: &LocalCluster) -> String {
     let checked = admin(cluster, &["status", "--check"]);
     format!("{:?} {}", checked.status.code(), String::from_utf8_lossy(&checked.stdout))
+}
+
+#[test]
+fn sec_02_check_warns_of_a_link_at_its_limit_until_that_is_raised() {
+    let (mut cluster, folder) = serving();
+    lease(&mut cluster, 8, 1);
+    let file = folder.path().join("limited.toml");
+    let limited = NETWORK.replacen("[[link]]\n", "[[link]]\nlimits = { leases_per_link = 8 }\n", 1);
+    std::fs::write(&file, limited).unwrap();
+    cluster.apply_network(&file).unwrap();
+    until(&mut cluster, "a finding", |cluster| {
+        says(findings(cluster), "of at most 8 leases (leases_per_link)")
+    });
+    assert!(!findings(&cluster).starts_with("Some(0)"));
+    configure(&mut cluster);
+    until(&mut cluster, "no finding", |cluster| says(findings(cluster), "Some(0)"));
 }
 
 #[test]

@@ -145,7 +145,7 @@ async fn a_store_address_that_is_written_wrong_is_told_though_another_answers() 
         cluster: "test".to_owned(),
         stores: stores.to_vec(),
         security: Security::InsecureLoopback,
-        activity: watch::channel(None).1,
+        report: watch::channel(Default::default()).1,
     };
     let connected = SessionState::Connected { address: store.address.clone(), epoch: Epoch(1) };
     let (_sender, state) = watch::channel(connected);

@@ -41,7 +41,7 @@ fn keep_with(stores: &[String]) -> Kept {
         cluster: "test".to_owned(),
         stores: stores.to_vec(),
         security: Security::InsecureLoopback,
-        activity: watch::channel(None).1,
+        report: watch::channel(Default::default()).1,
     };
     Kept { from_session, state, task: tokio::spawn(keep(config, inbox, sender)) }
 }
