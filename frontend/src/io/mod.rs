@@ -16,6 +16,7 @@ pub mod outbox;
 pub mod packet_loop;
 pub mod receive;
 mod receiver;
+mod scheduler;
 pub mod send;
 mod senders;
 pub mod socket;

@@ -22,6 +22,7 @@ use super::interface_table::InterfaceTable;
 use super::outbox::Outbox;
 use super::receive::Received;
 use super::receiver::Receiver;
+use super::scheduler;
 use super::senders::{Round, SendLimit, Senders};
 use super::socket::ServerSocket;
 use super::stats::{PacketStats, add};
@@ -34,6 +35,10 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// What the packet thread calls. The owner of the engine implements it.
 pub trait PacketHandler: Send {
+    /// Whether its thread takes a core from others when a packet comes. A load generator must not: it would disturb the
+    /// servers that it measures.
+    const HAS_SHORT_SLICE: bool = false;
+
     /// Handles one datagram, whole and with packet information; replies go into `out`.
     fn handle(&mut self, now: LocalTime, packet: &Received<'_>, out: &mut Outbox);
 
@@ -115,6 +120,10 @@ impl PacketLoop {
         std::thread::scope(|scope| {
             let mut receiver = Receiver::new(self);
             let mut senders = Senders::start(self, scope)?;
+            if H::HAS_SHORT_SLICE {
+                // Without it, replies are only later on a busy machine.
+                scheduler::shorten_slice().ok();
+            }
             let mut round = Round::new();
             let mut more_waits = false;
             while !self.waker.is_stopping() {

@@ -360,6 +360,8 @@ impl EngineHandler {
 }
 
 impl PacketHandler for EngineHandler {
+    const HAS_SHORT_SLICE: bool = true;
+
     fn handle(&mut self, now: LocalTime, packet: &Received<'_>, out: &mut Outbox) {
         if self.parts.queries.as_ref().is_some_and(|queries| queries.takes(packet)) {
             return;
