@@ -55,7 +55,7 @@ subnet6 2001:db8:1::/64 { range6 2001:db8:1:0:1::/80; }
 subnet6 2001:db8:2::/64 { range6 2001:db8:2:0:1::/80; }
 ";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, serde::Serialize)]
 pub(crate) enum Contestant {
     Leasehold,
     Kea,

@@ -3,8 +3,10 @@
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Serialize)]
 pub(crate) struct Figures {
+    /// When, on what and how they were measured.
+    conditions: serde_json::Value,
     /// In the order in which they were first measured.
     contestants: Vec<Series>,
 }
@@ -16,6 +18,22 @@ struct Series {
 }
 
 impl Figures {
+    pub(crate) fn new(options: &crate::Options) -> Self {
+        let read = |file| std::fs::read_to_string(file).unwrap_or_default();
+        let processors = read("/proc/cpuinfo");
+        let model =
+            processors.lines().find_map(|line| Some(line.strip_prefix("model name")?.split_once(": ")?.1));
+        let conditions = serde_json::json!({
+            "unix_secs": std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs(),
+            "version": env!("CARGO_PKG_VERSION"),
+            "processor": model,
+            "cores": std::thread::available_parallelism().ok(),
+            "kernel": read("/proc/sys/kernel/osrelease").trim(),
+            "options": options,
+        });
+        Self { conditions, contestants: Vec::new() }
+    }
+
     pub(crate) fn note(&mut self, name: &str, figure: &str, value: f64) {
         if self.series(name).is_none() {
             self.contestants.push(Series { name: name.to_owned(), rounds: BTreeMap::new() });

@@ -25,7 +25,7 @@ use contestant::Contestant;
 use figures::Figures;
 
 /// Measures Leasehold beside its peers. Needs root, for network namespaces.
-#[derive(Debug, Parser)]
+#[derive(Debug, Parser, serde::Serialize)]
 struct Options {
     /// Rounds, of whose figures the medians count.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(0..=100))]
@@ -60,7 +60,7 @@ fn main() -> Result<()> {
         let file = options.out.join(name);
         fs::write(&file, text).with_context(|| format!("cannot write {}", file.display()))
     };
-    let mut figures = Figures::default();
+    let mut figures = Figures::new(&options);
     // What was measured before a failure is still worth its tables.
     let measured = [rates::measure, cores::measure, scale::measure]
         .into_iter()

@@ -122,6 +122,7 @@ fn ratios(figures: &Figures) -> Option<String> {
     let pairs = [
         (Contestant::Leasehold, Contestant::Kea),
         (Contestant::LeaseholdPair, Contestant::KeaPair),
+        (Contestant::LeaseholdCommitWait, Contestant::KeaPair),
         (Contestant::LeaseholdCommitWait, Contestant::KeaPostgresql),
     ];
     let row = |(ours, theirs): (Contestant, Contestant)| {
