@@ -3,9 +3,10 @@ use std::error::Error;
 use std::fs;
 use std::path::PathBuf;
 
-/// Lists of many messages, which Rust sees as lists of their octets. On the wire that is the same.
-/// `convert/encoded.rs` says why.
-const KEPT_ENCODED: [(&str, &str); 2] = [("SessionBatch", "updates"), ("LoadChunk", "leases")];
+/// Messages that come in great numbers, and that Rust sees as their octets. On the wire that is the same.
+/// `convert/direct` says why.
+const KEPT_ENCODED: [(&str, &str); 3] =
+    [("StoreEvent", "lease"), ("SessionBatch", "updates"), ("LoadChunk", "leases")];
 /// The number of the type `bytes` in descriptors.
 const TYPE_BYTES: i32 = 12;
 
@@ -31,6 +32,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         // Otherwise each event of a lease would take the room of a whole configuration.
         .boxed(".leasehold.v1.StoreEvent.body.network")
         .boxed(".leasehold.v1.StoreEvent.body.host")
+        .boxed(".leasehold.v1.StoreEvent.body.registration")
         .bytes(".leasehold.v1.RaftEntry.payload")
         // What holds the cluster's secret, or may: `src/secrecy.rs` says what these show (SEC-07).
         .skip_debug([

@@ -7,7 +7,6 @@
 use crate::lease::LeaseExtra;
 use crate::time::ClusterTime;
 use crate::words::{Duid, Epoch, LinkId, LogIndex};
-use std::sync::Arc;
 use std::time::Duration;
 
 /// The longest time that a registration lasts in log entries of format 2. Since format 3 it lasts as long as its client
@@ -26,7 +25,7 @@ pub struct RegistrationUpdate {
     /// Until when the client may use the address. [`ClusterTime::ZERO`]: it does not use it any more.
     pub valid_until: ClusterTime,
     /// The relays through which the client was heard.
-    pub extra: Option<Arc<LeaseExtra>>,
+    pub extra: Option<LeaseExtra>,
 }
 
 /// A registration in the store.
@@ -47,7 +46,7 @@ pub struct Registration {
     /// Log index of the last change.
     pub version: LogIndex,
     /// The relays through which the client was heard last.
-    pub extra: Option<Arc<LeaseExtra>>,
+    pub extra: Option<LeaseExtra>,
 }
 
 impl Registration {

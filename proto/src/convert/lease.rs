@@ -6,13 +6,12 @@ use crate::time::{ClusterTime, Lifetime};
 use crate::v1;
 use crate::words::{BindingKey, Epoch, LogIndex, PoolId};
 use std::net::Ipv6Addr;
-use std::sync::Arc;
 
 pub(super) fn extra_from_wire(
     relay: Option<&v1::RelayData>,
     reconfigure: bool,
     name: Option<&v1::NameState>,
-) -> Result<Option<Arc<LeaseExtra>>, ConvertError> {
+) -> Result<Option<LeaseExtra>, ConvertError> {
     if relay.is_none() && !reconfigure && name.is_none() {
         return Ok(None);
     }
@@ -20,12 +19,12 @@ pub(super) fn extra_from_wire(
         .map(|r| {
             Ok::<_, ConvertError>(RelayData {
                 peer_address: address(&r.peer_address, "peer_address")?.into(),
-                relay_chain: r.relay_chain.as_slice().into(),
+                relay_chain: &r.relay_chain,
                 relay_source: relay_source(r)?,
             })
         })
         .transpose()?;
-    Ok(Some(Arc::new(LeaseExtra { relay, reconfigure, name: name.cloned().map(Box::new) })))
+    Ok(Some(LeaseExtra::new(relay, reconfigure, name)))
 }
 
 fn relay_source(raw: &v1::RelayData) -> Result<Option<(Ipv6Addr, u16)>, ConvertError> {
@@ -38,16 +37,16 @@ fn relay_source(raw: &v1::RelayData) -> Result<Option<(Ipv6Addr, u16)>, ConvertE
 }
 
 pub(super) fn extra_to_wire(
-    extra: Option<&Arc<LeaseExtra>>,
+    extra: Option<&LeaseExtra>,
 ) -> (Option<v1::RelayData>, bool, Option<v1::NameState>) {
     let Some(extra) = extra else { return (None, false, None) };
-    let relay = extra.relay.as_ref().map(|r| v1::RelayData {
+    let relay = extra.relay().map(|r| v1::RelayData {
         peer_address: r.peer_address.octets().to_vec(),
         relay_chain: r.relay_chain.to_vec(),
         source_address: r.relay_source.map(|(address, _)| address.octets().to_vec()).unwrap_or_default(),
         source_port: r.relay_source.map_or(0, |(_, port)| u32::from(port)),
     });
-    (relay, extra.reconfigure, extra.name.as_deref().cloned())
+    (relay, extra.reconfigure(), extra.name())
 }
 
 impl From<&Lease> for v1::Lease {

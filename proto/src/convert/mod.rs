@@ -1,13 +1,15 @@
 //! Conversions between Protobuf messages and checked types, with one checked conversion for each message. All data from
 //! the network or from a disk is converted here before anything uses it.
 
-mod encoded;
+mod direct;
 mod handover;
 mod lease;
 mod reconfigure;
 mod registration;
 mod session;
 mod trace;
+
+pub use direct::USUAL_LEASE_LEN;
 
 use crate::lease::{LeaseState, UpdateKind};
 use crate::reconfigure::ReconfigureMessage;

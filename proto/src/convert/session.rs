@@ -1,6 +1,6 @@
 //! Conversions of the session's messages, in both directions.
 
-use super::encoded::{decode_each, encode_each};
+use super::direct::{decode_each, encode_each};
 use super::{ConvertError, address, need, prefix};
 use crate::lease::{Lease, LeaseUpdate};
 use crate::network::Network;
@@ -22,7 +22,7 @@ impl From<&SessionBatch> for v1::SessionBatch {
         Self {
             epoch: b.epoch.0,
             sequence: b.sequence.0,
-            updates: encode_each(b.updates.iter().map(v1::LeaseUpdate::from)),
+            updates: encode_each(&b.updates, LeaseUpdate::encode),
             requests: b
                 .requests
                 .iter()
@@ -56,7 +56,7 @@ impl TryFrom<&v1::SessionBatch> for SessionBatch {
         Ok(Self {
             epoch: Epoch(raw.epoch),
             sequence: UpdateSeq(raw.sequence),
-            updates: decode_each(&raw.updates, "updates", |raw: &v1::LeaseUpdate| raw.try_into())?,
+            updates: decode_each(&raw.updates, LeaseUpdate::decode)?,
             requests: requests.collect(),
             returned: raw.returned.iter().map(RangeId::from).collect(),
             acked_index: LogIndex(raw.acked_index),
@@ -251,7 +251,9 @@ impl From<&StoreEvent> for v1::StoreEvent {
                     })
                     .collect(),
             }),
-            StoreEvent::Lease(l) | StoreEvent::Forgotten(l) => store_event::Body::Lease(l.as_ref().into()),
+            StoreEvent::Lease(l) | StoreEvent::Forgotten(l) => {
+                store_event::Body::Lease(l.encode_to_vec().into())
+            }
             StoreEvent::Range(r) => store_event::Body::Range(r.into()),
             StoreEvent::PoolDry { pool, dry } => {
                 store_event::Body::PoolDry(v1::PoolDry { pool: pool.0, dry: *dry })
@@ -267,7 +269,7 @@ impl From<&StoreEvent> for v1::StoreEvent {
             StoreEvent::ReconfigureSecret(s) => store_event::Body::ReconfigureSecret(s.into()),
             StoreEvent::Reconfigure(order) => store_event::Body::Reconfigure(order.as_ref().into()),
             StoreEvent::Host(event) => store_event::Body::Host(Box::new(event.into())),
-            StoreEvent::Registration(r) => store_event::Body::Registration(r.as_ref().into()),
+            StoreEvent::Registration(r) => store_event::Body::Registration(Box::new(r.as_ref().into())),
         };
         Self { body: Some(body), forgotten: matches!(event, StoreEvent::Forgotten(_)) }
     }
@@ -299,8 +301,8 @@ impl TryFrom<&v1::StoreEvent> for StoreEvent {
                     refused: refused.collect::<Result<_, _>>()?,
                 })
             }
-            store_event::Body::Lease(l) if raw.forgotten => Self::Forgotten(Arc::new(Lease::try_from(l)?)),
-            store_event::Body::Lease(l) => Self::Lease(Arc::new(Lease::try_from(l)?)),
+            store_event::Body::Lease(l) if raw.forgotten => Self::Forgotten(Arc::new(Lease::decode(l)?)),
+            store_event::Body::Lease(l) => Self::Lease(Arc::new(Lease::decode(l)?)),
             store_event::Body::Range(r) => Self::Range(r.try_into()?),
             store_event::Body::PoolDry(p) => Self::PoolDry { pool: PoolId(p.pool), dry: p.dry },
             store_event::Body::Network(n) => Self::Network(network(n)?),
@@ -310,7 +312,7 @@ impl TryFrom<&v1::StoreEvent> for StoreEvent {
             store_event::Body::ReconfigureSecret(s) => Self::ReconfigureSecret(s.try_into()?),
             store_event::Body::Reconfigure(order) => Self::Reconfigure(Arc::new(order.try_into()?)),
             store_event::Body::Host(event) => Self::Host(event.as_ref().try_into()?),
-            store_event::Body::Registration(r) => Self::Registration(Arc::new(r.try_into()?)),
+            store_event::Body::Registration(r) => Self::Registration(Arc::new(r.as_ref().try_into()?)),
         })
     }
 }
@@ -340,7 +342,7 @@ impl From<&FromStore> for v1::StoreMessage {
                 leader_address: r.leader_address.clone().unwrap_or_default(),
             }),
             FromStore::Load(c) => store_message::Body::Load(v1::LoadChunk {
-                leases: encode_each(c.leases.iter().map(|lease| v1::Lease::from(lease.as_ref()))),
+                leases: encode_each(&c.leases, |lease, octets| lease.encode(octets)),
                 ranges: c.ranges.iter().map(Into::into).collect(),
                 registrations: c.registrations.iter().map(|r| r.as_ref().into()).collect(),
                 hosts: c.hosts.iter().map(Into::into).collect(),
@@ -412,7 +414,7 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
                 leader_address: (!r.leader_address.is_empty()).then(|| r.leader_address.clone()),
             }),
             store_message::Body::Load(c) => Self::Load(LoadChunk {
-                leases: decode_each(&c.leases, "leases", |raw: &v1::Lease| raw.try_into().map(Arc::new))?,
+                leases: decode_each(&c.leases, |octets| Lease::decode(octets).map(Arc::new))?,
                 ranges: c.ranges.iter().map(RangeRecord::try_from).collect::<Result<_, _>>()?,
                 registrations: c
                     .registrations

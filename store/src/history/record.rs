@@ -30,7 +30,7 @@ impl Clocks {
 /// The record of a change that was made at `now`. Its index and place are 0.
 #[must_use]
 pub fn change(change: &Change, network: Option<&Network>, now: Clocks) -> v1::Change {
-    let path = |extra: Option<&LeaseExtra>| relay_path::of(extra?.relay.as_ref()?);
+    let path = |extra: Option<&LeaseExtra>| relay_path::of(extra?.relay()?);
     let (mut holder, link, since, until) = match &change.held {
         Held::Lease(lease, pool) => {
             let holder = v1::Holder {
@@ -40,7 +40,7 @@ pub fn change(change: &Change, network: Option<&Network>, now: Clocks) -> v1::Ch
                 iaid: lease.binding.iaid.0,
                 link: String::new(),
                 pool: pool.as_ref().map(|pool| pool.name.clone()).unwrap_or_default(),
-                path: path(lease.extra.as_deref()),
+                path: path(lease.extra.as_ref()),
             };
             // The store learns of a lease after its client.
             (holder, lease.binding.link, lease.state_since.min(lease.client_last_contact), lease.valid_until)
@@ -49,7 +49,7 @@ pub fn change(change: &Change, network: Option<&Network>, now: Clocks) -> v1::Ch
             let holder = v1::Holder {
                 prefix: Some(Prefix::address(registration.address).into()),
                 duid: registration.duid.as_bytes().to_vec(),
-                path: path(registration.extra.as_deref()),
+                path: path(registration.extra.as_ref()),
                 ..v1::Holder::default()
             };
             (holder, registration.link, registration.since, registration.valid_until)

@@ -14,7 +14,7 @@ const CLIENT_LINK_LAYER: u16 = 79;
 
 /// None for a client that was heard directly. Of a chain that makes no sense, it has what comes before the fault.
 #[must_use]
-pub fn of(relay: &RelayData) -> Option<RelayPath> {
+pub fn of(relay: RelayData<'_>) -> Option<RelayPath> {
     if relay.relay_chain.is_empty() && relay.relay_source.is_none() {
         return None;
     }
@@ -24,7 +24,7 @@ pub fn of(relay: &RelayData) -> Option<RelayPath> {
         ..RelayPath::default()
     };
     // Inner levels come later, and so replace what outer ones said.
-    let mut level = &relay.relay_chain[..];
+    let mut level = relay.relay_chain;
     while let Some((header, mut options)) = std::mem::take(&mut level).split_at_checked(HEADER_LEN) {
         let link_address = &header[2..18];
         if link_address.iter().any(|octet| *octet != 0) {
@@ -47,8 +47,8 @@ pub fn of(relay: &RelayData) -> Option<RelayPath> {
 }
 
 /// The Relay-Ids and Remote-Ids of all levels, each with its option code.
-pub(crate) fn identifiers(relay: &RelayData) -> Vec<(u16, &[u8])> {
-    let (mut level, mut found) = (&relay.relay_chain[..], Vec::new());
+pub(crate) fn identifiers(relay: RelayData<'_>) -> Vec<(u16, &[u8])> {
+    let (mut level, mut found) = (relay.relay_chain, Vec::new());
     while let Some(mut options) = std::mem::take(&mut level).get(HEADER_LEN..) {
         while let Some((code, data)) = take_option(&mut options) {
             match code {

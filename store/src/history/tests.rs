@@ -35,7 +35,7 @@ fn duid(client: u8) -> Duid {
 }
 
 /// Two relays, of which the inner one names the port.
-fn through(port: &[u8]) -> Arc<LeaseExtra> {
+fn through(port: &[u8]) -> LeaseExtra {
     let option = |code: u8, data: &[u8]| [&[0, code, 0, u8::try_from(data.len()).unwrap()], data].concat();
     let level = |link: u8, options: Vec<u8>| [&[12, 0][..], &[link; 16], &[0; 16], &options].concat();
     let inner = level(
@@ -43,14 +43,9 @@ fn through(port: &[u8]) -> Arc<LeaseExtra> {
         [option(18, port), option(37, b"\0\0\x0d\xe9line 7"), option(79, &[0, 1, 2, 0, 0, 0, 0, 9])].concat(),
     );
     let relay_chain = level(0, [option(18, b"outer"), option(9, &inner)].concat());
-    Arc::new(LeaseExtra {
-        relay: Some(RelayData {
-            peer_address: 9.into(),
-            relay_chain: relay_chain.into(),
-            relay_source: Some((1.into(), 547)),
-        }),
-        ..Default::default()
-    })
+    let relay =
+        RelayData { peer_address: 9.into(), relay_chain: &relay_chain, relay_source: Some((1.into(), 547)) };
+    LeaseExtra::new(Some(relay), false, None)
 }
 
 /// A change in the entry of an hour, whose index is that hour, of a lease that lasts 48 hours from then.
@@ -352,9 +347,10 @@ fn sec_08_lines_wait_for_syslog_hide_clients_on_request_and_keep_what_relays_say
 
 #[test]
 fn a_relay_chain_that_is_cut_anywhere_gives_a_path() {
-    let whole = through(b"a").relay.clone().unwrap();
+    let extra = through(b"a");
+    let whole = extra.relay().unwrap();
     for len in 0..=whole.relay_chain.len() {
-        let cut = RelayData { relay_chain: whole.relay_chain[..len].into(), ..whole.clone() };
-        assert_eq!(relay_path::of(&cut).unwrap().relay.len(), 16);
+        let cut = RelayData { relay_chain: &whole.relay_chain[..len], ..whole };
+        assert_eq!(relay_path::of(cut).unwrap().relay.len(), 16);
     }
 }

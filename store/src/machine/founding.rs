@@ -132,6 +132,7 @@ impl Machine {
         self.prepare_ahead(how.ahead_seed);
         self.await_old_frontends(how.ahead_seed.is_some() && waited <= self.time);
         self.keep_unknown_version();
+        self.leases.compact();
         self.index_anew();
         // The old cluster may have run on after the export, and added or extended pools that these rows do not show
         // (R7).

@@ -1,7 +1,7 @@
 //! The result of an apply: outcomes for the proposers, events for sessions, rows for the disk.
 
 use super::{HeldChange, ReconfigureRefusal};
-use crate::row::Row;
+use crate::row::Rows;
 use leasehold_proto::session::StoreEvent;
 use leasehold_proto::words::{Epoch, RelationshipId, UpdateSeq};
 
@@ -15,7 +15,7 @@ pub struct Applied {
     /// What has changed for clients, in the order of addresses.
     pub held: Vec<HeldChange>,
     /// Changed rows: at most one for each key, in the order of keys.
-    pub rows: Vec<Row>,
+    pub rows: Rows,
 }
 
 /// The outcome of one command.

@@ -30,6 +30,11 @@ pub(super) enum RowKey {
 impl RowKey {
     pub(super) fn encode(self) -> Vec<u8> {
         let mut key = Vec::with_capacity(18);
+        self.write(&mut key);
+        key
+    }
+
+    pub(super) fn write(self, key: &mut Vec<u8>) {
         match self {
             Self::Cluster => key.push(1),
             Self::Network => key.push(2),
@@ -87,7 +92,6 @@ impl RowKey {
                 key.extend(number.to_be_bytes());
             }
         }
-        key
     }
 
     /// Reads a key.

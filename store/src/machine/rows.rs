@@ -15,7 +15,7 @@ use super::row_key::RowKey;
 use super::sessions::{Members, Session};
 use super::state::Cluster;
 use crate::row::{Row, RowError};
-use leasehold_proto::convert::{ConvertError, address};
+use leasehold_proto::convert::{ConvertError, USUAL_LEASE_LEN, address};
 use leasehold_proto::lease::Lease;
 use leasehold_proto::network::Network;
 use leasehold_proto::reconfigure::ReconfigureSecret;
@@ -62,14 +62,15 @@ impl Machine {
         changed.sort();
         changed.dedup();
         let row = |key: &RowKey| Row { key: key.encode(), value: self.row(*key) };
-        let of_lease = |change: &LeaseChange| Row {
-            key: RowKey::Lease(change.prefix).encode(),
-            value: change.new.as_deref().map(lease_row),
-        };
         let (before, after) =
             changed.split_at(changed.partition_point(|key| *key < RowKey::Lease(Prefix::address(0))));
-        out.rows
-            .extend(before.iter().map(row).chain(leases.iter().map(of_lease)).chain(after.iter().map(row)));
+        out.rows.reserve(changed.len() + leases.len(), USUAL_LEASE_LEN);
+        out.rows.extend(before.iter().map(row));
+        for LeaseChange { prefix, new, .. } in leases {
+            let value = new.as_ref().map(|lease| |octets: &mut Vec<u8>| lease.encode(octets));
+            out.rows.write(|octets| RowKey::Lease(*prefix).write(octets), value);
+        }
+        out.rows.extend(after.iter().map(row));
     }
 
     /// All rows, in key order: the canonical form of the whole state.
@@ -106,7 +107,7 @@ impl Machine {
             RowKey::Pool(id) => self.pools.get(&id)?.to_row().encode_to_vec(),
             RowKey::Session(epoch) => self.sessions.get(&epoch)?.to_row(epoch).encode_to_vec(),
             RowKey::Range(range) => self.ranges.get(&range)?.to_row(range).encode_to_vec(),
-            RowKey::Lease(prefix) => lease_row(self.leases.get(&prefix)?),
+            RowKey::Lease(prefix) => self.leases.get(&prefix)?.encode_to_vec(),
             RowKey::Draining => {
                 if self.draining.is_empty() {
                     return None;
@@ -170,10 +171,17 @@ impl Machine {
     /// When a row was written by a newer program or makes no sense.
     pub fn from_rows(rows: &mut dyn Iterator<Item = (Vec<u8>, Vec<u8>)>) -> Result<Self, RowError> {
         let mut machine = Self::default();
+        let mut leases = Vec::new();
         for (key, value) in rows {
-            let read = RowKey::decode(&key).and_then(|kind| machine.read_row(kind, &value));
+            let read = RowKey::decode(&key).and_then(|kind| match kind {
+                RowKey::Lease(_) => Lease::decode(&value)
+                    .map(|lease| leases.push((lease.prefix, Arc::new(lease))))
+                    .map_err(text),
+                _ => machine.read_row(kind, &value),
+            });
             read.map_err(|detail| RowError { key, detail })?;
         }
+        machine.leases.read_all(FromDisk(leases));
         // While an old cluster's rows are being restored, there are no indexes yet. The founding builds them.
         if !machine.restoring {
             machine.index_anew();
@@ -202,9 +210,7 @@ impl Machine {
                 self.sessions.read(epoch, FromDisk(Session::from_row(&decode(value)?)?))
             }
             RowKey::Range(range) => self.ranges.read(range, FromDisk(RangeState::from_row(&decode(value)?))),
-            RowKey::Lease(_) => {
-                self.leases.read(FromDisk(Lease::try_from(&decode::<v1::Lease>(value)?).map_err(text)?))
-            }
+            RowKey::Lease(_) => self.leases.read(FromDisk(Lease::decode(value).map_err(text)?)),
             RowKey::Draining => {
                 let row: v1::DrainingRow = decode(value)?;
                 for frontend in &row.frontends {
@@ -281,10 +287,6 @@ impl Machine {
         self.reconfigure = Reconfigure { secret, orders: row.reconfigure_orders };
         Ok(())
     }
-}
-
-fn lease_row(lease: &Lease) -> Vec<u8> {
-    v1::Lease::from(lease).encode_to_vec()
 }
 
 fn check(format: u32) -> Result<(), String> {

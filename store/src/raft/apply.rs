@@ -23,6 +23,7 @@ use super::snapshot::{self, Checkpoint, Filling, LoadError, Received, SnapshotDa
 use super::synced::Synced;
 use super::types::{Answer, CommittedLeaderId, EntryPayload, LogId, SnapshotMeta, StoredMembership, Types};
 use crate::rocks::{DataFolder, DiskError, DiskLimits};
+use crate::row::Rows;
 
 type OurSnapshot = Snapshot<CommittedLeaderId, u64, NodeAddress, SnapshotData>;
 
@@ -126,10 +127,10 @@ impl<R: Replicated> RaftStateMachine<Types> for ReplicatedStateMachine<R> {
             let id = entry.log_id;
             self.synced.wait_for(id.index).await?;
             let (answer, rows) = match entry.payload {
-                EntryPayload::Blank => (Answer::default(), Vec::new()),
+                EntryPayload::Blank => (Answer::default(), Rows::default()),
                 EntryPayload::Membership(membership) => {
                     self.mark.membership = StoredMembership::new(Some(id), membership);
-                    (Answer::default(), Vec::new())
+                    (Answer::default(), Rows::default())
                 }
                 EntryPayload::Normal(payload) => {
                     let mut holder = self.holder.lock().map_err(|_| {

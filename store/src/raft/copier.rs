@@ -17,10 +17,9 @@ use tokio::sync::Notify;
 use super::codec::StateMark;
 use super::log::Flushed;
 use super::replicated::SideRecord;
-use super::row_list::RowList;
 use super::stop::Stop;
 use crate::rocks::{DiskError, StateDb};
-use crate::row::Row;
+use crate::row::Rows;
 
 /// When this many bytes are pending, applying entries has to wait.
 const PENDING_BYTES: usize = 32 << 20;
@@ -29,7 +28,9 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Default)]
 struct Pending {
-    rows: RowList,
+    /// Those of each entry.
+    rows: Vec<Rows>,
+    bytes: usize,
     mark: Option<StateMark>,
     closing: bool,
     failed: Option<DiskError>,
@@ -77,7 +78,7 @@ impl Copier {
     }
 
     /// Adds the rows that one entry changed. Waits while too much is pending.
-    pub(crate) async fn push(&self, rows: Vec<Row>, mark: StateMark) -> Result<(), DiskError> {
+    pub(crate) async fn push(&self, rows: Rows, mark: StateMark) -> Result<(), DiskError> {
         // `notified` comes before the check, so that no wake-up is missed. Each turn of the loop waits for a write.
         loop {
             let room = self.shared.room.notified();
@@ -87,10 +88,9 @@ impl Copier {
                     return Err(error.clone());
                 }
                 // With nothing pending, no write would come to end the wait.
-                if pending.mark.is_none()
-                    || pending.rows.size() < PENDING_BYTES && !self.shared.is_side_behind()
-                {
-                    rows.iter().for_each(|row| pending.rows.push(row));
+                if pending.mark.is_none() || pending.bytes < PENDING_BYTES && !self.shared.is_side_behind() {
+                    pending.bytes += rows.size();
+                    pending.rows.push(rows);
                     // In its pause, the thread is woken only if it has to end that early.
                     if pending.mark.replace(mark).is_none() || self.shared.is_pressed(&pending) {
                         self.shared.wake.notify_one();
@@ -125,7 +125,7 @@ impl Copier {
     pub(crate) fn replace(&self, db: StateDb, mark: &StateMark) -> Option<Arc<StateDb>> {
         let mut current = self.shared.db();
         let mut pending = self.shared.pending();
-        pending.rows = RowList::default();
+        (pending.rows, pending.bytes) = (Vec::new(), 0);
         pending.mark = None;
         drop(pending);
         self.shared.flushed.raise(mark.applied.as_ref());
@@ -165,7 +165,7 @@ impl Shared {
 
     /// Whether entries will soon have to wait, unless what is pending is written.
     fn is_pressed(&self, pending: &Pending) -> bool {
-        pending.rows.size() >= PENDING_BYTES / 2 || self.is_side_behind()
+        pending.bytes >= PENDING_BYTES / 2 || self.is_side_behind()
     }
 
     fn run(&self) {
@@ -204,13 +204,14 @@ impl Shared {
             if let Some(error) = &pending.failed {
                 return Err(error.clone());
             }
+            pending.bytes = 0;
             (std::mem::take(&mut pending.rows), pending.mark.take())
         };
         if let Some(side) = &self.side {
             side.save();
         }
         let result = match mark {
-            Some(mark) => db.write(rows.iter(), &mark.encode()),
+            Some(mark) => db.write(rows.iter().flat_map(Rows::iter), &mark.encode()),
             None => Ok(()),
         };
         if let Err(error) = &result {

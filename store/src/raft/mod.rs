@@ -33,7 +33,6 @@ mod probe;
 mod reach;
 mod replicated;
 mod roster;
-mod row_list;
 mod service;
 mod slots;
 mod snapshot;

@@ -4,7 +4,7 @@
 //! Inputs: committed payloads in log order. Outputs: for each, an outcome and the changed rows. Invariant: the same
 //! payloads in the same order give the same outcomes and rows on every node, in every run.
 
-use crate::row::{Row, RowError};
+use crate::row::{Row, RowError, Rows};
 use std::sync::Arc;
 
 /// The result of applying one entry.
@@ -13,7 +13,7 @@ pub struct AppliedEntry<O> {
     /// The outcome for the proposer of the entry, if it was proposed on this node.
     pub outcome: O,
     /// The rows that the entry changed. If a key is there more than once, the last row counts.
-    pub rows: Vec<Row>,
+    pub rows: Rows,
 }
 
 /// What a holder keeps on disk by itself of the entries that it applied. After a restart, entries are applied again only

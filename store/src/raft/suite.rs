@@ -40,7 +40,7 @@ impl Replicated for Nothing {
     const FORMAT: u32 = 1;
 
     fn apply(&mut self, _: u64, _: u64, _: &[u8]) -> AppliedEntry<()> {
-        AppliedEntry { outcome: (), rows: Vec::new() }
+        AppliedEntry { outcome: (), rows: Default::default() }
     }
 
     fn load(_: &mut dyn Iterator<Item = Row>) -> Result<(), RowError> {

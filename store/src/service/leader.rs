@@ -16,6 +16,7 @@ use crate::raft::{NodeMetrics, NodeRole, ProposeError, RaftNode};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
+use leasehold_proto::lease::LeaseExtra;
 use leasehold_proto::time::LocalTime;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -363,15 +364,12 @@ pub(super) fn size(command: &Command) -> (usize, usize) {
         return (import.leases.len(), prost::Message::encoded_len(import));
     }
     let Command::Session(batch) = command else { return (1, UPDATE_BYTES) };
-    let extra = |e: &leasehold_proto::lease::LeaseExtra| {
-        e.relay.as_ref().map_or(0, |r| r.relay_chain.len()) + e.name.as_ref().map_or(0, |n| n.fqdn.len())
-    };
     let (old_leases, old_ranges) =
         batch.handover.as_ref().map_or((&[][..], 0), |h| (&h.leases, h.ranges.len()));
     let all = batch.updates.iter().chain(&batch.fixed).chain(old_leases);
     let all = all.map(|update| &update.extra).chain(batch.registrations.iter().map(|update| &update.extra));
     let updates = all.clone().count();
-    let extras: usize = all.filter_map(Option::as_deref).map(extra).sum();
+    let extras: usize = all.flatten().map(LeaseExtra::size).sum();
     let items = 1 + updates + batch.requests.len() + batch.returned.len() + old_ranges;
     (1 + updates, extras + items * UPDATE_BYTES)
 }

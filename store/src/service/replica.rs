@@ -382,7 +382,7 @@ impl Replicated for Replica {
             }
         };
         if let Some(changed) = &mut self.changed_leases {
-            changed.extend(applied.rows.iter().filter_map(|row| lease_of_row(&row.key)));
+            changed.extend(applied.rows.iter().filter_map(|(key, _)| lease_of_row(key)));
         }
         self.recent.applied(self.moment(), std::mem::take(&mut applied.held));
         if self.machine.zones_waited_for().next().is_some() {

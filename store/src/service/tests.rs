@@ -38,7 +38,15 @@ fn rows_bring_the_machine_back() {
     let applied = first.apply(1, 1, &founding());
     assert_eq!(applied.outcome.len(), 2);
     let mut second = replica();
-    second.replace(Replica::load(&mut applied.rows.into_iter()).unwrap());
+    second.replace(
+        Replica::load(
+            &mut applied
+                .rows
+                .iter()
+                .map(|(key, value)| Row { key: key.to_vec(), value: value.map(<[u8]>::to_vec) }),
+        )
+        .unwrap(),
+    );
     assert_eq!(second.machine.cluster(), Some(("berlin", 1)));
     assert!(second.machine.rows().eq(first.machine.rows()));
     let strange = Row { key: vec![99], value: Some(vec![1]) };

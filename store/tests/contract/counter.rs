@@ -77,7 +77,7 @@ impl Replicated for Counter {
             let key = [BULK, &log_index.to_be_bytes()].concat();
             self.bulk.insert(key.clone(), payload.to_vec());
             let rows = vec![Row { key, value: Some(payload.to_vec()) }];
-            return AppliedEntry { outcome: self.total, rows };
+            return AppliedEntry { outcome: self.total, rows: rows.into() };
         }
         let slot = self.total % SLOTS;
         self.slots.insert(slot, self.total);
@@ -93,7 +93,7 @@ impl Replicated for Counter {
         if payload == OF_A_LATER_RELEASE {
             rows.push(Row { key: b"unknown".to_vec(), value: Some(Vec::new()) });
         }
-        AppliedEntry { outcome: self.total, rows }
+        AppliedEntry { outcome: self.total, rows: rows.into() }
     }
 
     fn load(rows: &mut dyn Iterator<Item = Row>) -> Result<Self, RowError> {

@@ -103,7 +103,7 @@ impl World {
         let recorded = |prefix| {
             machine.lease(prefix).is_some_and(|l| {
                 let is_theirs = l.binding.duid.as_bytes() == client.duid && l.state == LeaseState::Active;
-                let has_key = l.extra.as_ref().is_some_and(|e| e.reconfigure && e.relay.is_some());
+                let has_key = l.extra.as_ref().is_some_and(|e| e.reconfigure() && e.relay().is_some());
                 // The lease may be another server's, for which the client has no key.
                 let server = machine.network().and_then(|n| {
                     let pool = n.pool(l.pool)?;

@@ -67,5 +67,5 @@ pub(super) fn duid_of(info: &v1::LeaseInfo) -> &[u8] {
 
 /// The relay and port by which the client was last heard.
 pub(super) fn path_of(info: &v1::LeaseInfo) -> Option<v1::RelayPath> {
-    relay_path::of(Lease::try_from(info.lease.as_ref()?).ok()?.extra?.relay.as_ref()?)
+    relay_path::of(Lease::try_from(info.lease.as_ref()?).ok()?.extra?.relay()?)
 }

@@ -21,7 +21,6 @@ use leasehold_proto::words::{Iaid, PoolId, Prefix};
 use smallvec::SmallVec;
 use std::cell::{Cell, OnceCell};
 use std::net::Ipv6Addr;
-use std::sync::Arc;
 
 /// Addresses or prefixes of one IA. Few clients have more than two, and room for more would be copied with every
 /// message.
@@ -61,9 +60,9 @@ pub(super) struct Context<'a, 'm> {
     /// The client's name, once the leases are chosen.
     pub(super) name: Option<Box<Name>>,
     /// How the client was reached, for a client that does not accept Reconfigure. Built when the first lease needs it.
-    pub(super) extra: OnceCell<Option<Arc<LeaseExtra>>>,
+    pub(super) extra: OnceCell<Option<LeaseExtra>>,
     /// The same for a client that accepts Reconfigure and has its key.
-    pub(super) extra_noted: OnceCell<Option<Arc<LeaseExtra>>>,
+    pub(super) extra_noted: OnceCell<Option<LeaseExtra>>,
     /// Whether the client names a lease from a pool of this frontend. Computed on first use.
     pub(super) names_ours: OnceCell<bool>,
     /// How many leases without a record the store may still be asked about for this message (R7). `None`: it has been
@@ -95,15 +94,15 @@ impl<'a> Context<'a, '_> {
 
     /// The rare fields of a lease that is given to this client now. They note that the client accepts Reconfigure if
     /// this answer gives it its key.
-    pub(super) fn extra(&self) -> Option<Arc<LeaseExtra>> {
+    pub(super) fn extra(&self) -> Option<LeaseExtra> {
         self.extra_if(self.reconfigure.gives_key())
     }
 
     /// The rare fields of a lease that is extended. A Renew or Rebind gives no key, so the Reconfigure note stays as
     /// it was. Any other message sets it anew.
-    pub(super) fn extra_of_held(&self, leases: &Leases, prefix: Prefix) -> Option<Arc<LeaseExtra>> {
+    pub(super) fn extra_of_held(&self, leases: &Leases, prefix: Prefix) -> Option<LeaseExtra> {
         let known = leases.extra_of(prefix);
-        let was_noted = self.link.reconfigure && known.is_some_and(|extra| extra.reconfigure);
+        let was_noted = self.link.reconfigure && known.is_some_and(|extra| extra.reconfigure());
         let gives_no_key = matches!(self.message.kind, MessageKind::Renew | MessageKind::Rebind);
         let noted = if gives_no_key { was_noted } else { self.reconfigure.gives_key() };
         if self.has_extra(noted)
@@ -113,7 +112,7 @@ impl<'a> Context<'a, '_> {
         }
         // A direct client without Reconfigure has no rare fields. If the record has the Reconfigure note, empty fields
         // are needed to clear it.
-        self.extra_if(noted).or_else(|| was_noted.then(Arc::default))
+        self.extra_if(noted).or_else(|| was_noted.then(LeaseExtra::default))
     }
 
     fn has_extra(&self, noted: bool) -> bool {
@@ -121,7 +120,7 @@ impl<'a> Context<'a, '_> {
         noted || self.relay.is_some() || is_router()
     }
 
-    fn extra_if(&self, noted: bool) -> Option<Arc<LeaseExtra>> {
+    fn extra_if(&self, noted: bool) -> Option<LeaseExtra> {
         let cell = if noted { &self.extra_noted } else { &self.extra };
         let extra = || self.has_extra(noted).then(|| reach::extra_of(self.relay, self.source, noted));
         cell.get_or_init(extra).clone()
@@ -139,7 +138,7 @@ impl<'a> Context<'a, '_> {
 
     /// As [`Context::extra`], but only if the link limits clients per port and so needs these fields before a lease is
     /// given (SEC-02). Otherwise `None`, which costs nothing.
-    pub(super) fn extra_if_bounded(&self) -> Option<Arc<LeaseExtra>> {
+    pub(super) fn extra_if_bounded(&self) -> Option<LeaseExtra> {
         if self.limits.unwrap_or(&self.link.limits).bounds_ports() { self.extra() } else { None }
     }
 

@@ -12,7 +12,6 @@ use leasehold_proto::lease::{LeaseExtra, LeaseState};
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::words::{PoolId, Prefix};
 use smallvec::SmallVec;
-use std::sync::Arc;
 
 /// What a client wishes for one IA, as far as the server can follow it.
 #[derive(Debug)]
@@ -74,7 +73,7 @@ impl Wishes {
     pub(super) fn wanted<'w>(
         &'w self,
         cx: &'w Context<'_, '_>,
-        extra: Option<&'w Arc<LeaseExtra>>,
+        extra: Option<&'w LeaseExtra>,
         replaces: usize,
     ) -> Wanted<'w> {
         Wanted {

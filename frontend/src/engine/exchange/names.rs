@@ -14,7 +14,6 @@ use leasehold_proto::options::encode_name;
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::v1::{NameState, NameUpdates};
 use leasehold_proto::words::Prefix;
-use std::sync::Arc;
 
 /// A client's name.
 #[derive(Debug)]
@@ -174,13 +173,13 @@ pub(super) fn kept(
     cx: &Context<'_, '_>,
     leases: &Leases,
     (ia, prefix): (IaRef<'_>, Prefix),
-    extra: Option<Arc<LeaseExtra>>,
-) -> Option<Arc<LeaseExtra>> {
+    extra: Option<LeaseExtra>,
+) -> Option<LeaseExtra> {
     if !is_updated(cx) || !leases.is_extra_of(ia, prefix) {
         return extra;
     }
-    let Some(name) = leases.extra_of(prefix).and_then(|old| old.name.clone()) else { return extra };
-    Some(Arc::new(LeaseExtra { name: Some(name), ..extra.map(Arc::unwrap_or_clone).unwrap_or_default() }))
+    let Some(name) = leases.extra_of(prefix).and_then(LeaseExtra::name) else { return extra };
+    Some(LeaseExtra::with_name(extra.as_ref(), &name))
 }
 
 /// Notes the client's name in the addresses that a Reply gives or extends. An Advertise changes nothing (DN-05).
@@ -196,10 +195,11 @@ pub(super) fn note(cx: &Context<'_, '_>, leases: &mut Leases, plan: &Plan) {
         && cx.host.is_none_or(|host| host.settings().hostname.is_empty());
     let lines = plan.ias.iter().filter(|ia| ia.kind == IaKind::Na).flat_map(|ia| &ia.lines);
     for line in lines.filter(|line| line.extended) {
-        let old = leases.extra_of(line.prefix).and_then(|extra| extra.name.as_deref());
-        if old.filter(|old| !old.is_given_up()) != name.as_ref() && !(keeps_its_own && old.is_some()) {
+        let old = leases.extra_of(line.prefix).and_then(LeaseExtra::name);
+        if old.as_ref().filter(|old| !old.is_given_up()) != name.as_ref() && !(keeps_its_own && old.is_some())
+        {
             // An update without a name would leave the old one in the store.
-            leases.rename(line.prefix, name.clone().unwrap_or_default());
+            leases.rename(line.prefix, &name.clone().unwrap_or_default());
         }
     }
 }

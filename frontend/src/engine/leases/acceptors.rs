@@ -8,7 +8,6 @@ use leasehold_proto::host::Reservation;
 use leasehold_proto::lease::{LeaseExtra, LeaseState, RelayData};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::words::{BindingKey, Epoch, PoolId, Prefix};
-use std::sync::Arc;
 
 /// An Active lease whose client can be sent a Reconfigure.
 #[derive(Debug, Clone, Copy)]
@@ -20,7 +19,7 @@ pub struct Acceptor<'a> {
     /// The binding that holds the lease.
     pub binding: &'a BindingKey,
     /// How its client was last reached.
-    pub relay: &'a RelayData,
+    pub relay: RelayData<'a>,
     /// When the client was last heard about this lease.
     pub contact: ClusterTime,
     /// The store does not know the latest promise of this lease yet. If Replies of the pool wait for the commit, that
@@ -49,7 +48,7 @@ impl Leases {
             return fixed_acceptor(self.records.reservations.at(at)?);
         }
         let record: &Record = self.records.get(at)?;
-        let extra = record.extra().map(AsRef::as_ref).filter(|extra| extra.reconfigure)?;
+        let extra = record.extra().filter(|extra| extra.reconfigure())?;
         if record.state() != LeaseState::Active {
             return None;
         }
@@ -57,7 +56,7 @@ impl Leases {
             prefix: record.prefix(),
             pool: record.pool(),
             binding: self.records.binding_of(at)?,
-            relay: extra.relay.as_ref()?,
+            relay: extra.relay()?,
             contact: record.contact(),
             is_untold: self.has_own_promise(at),
         })
@@ -72,7 +71,7 @@ impl Leases {
 
     /// The rare fields of a lease, if it has any.
     #[must_use]
-    pub fn extra_of(&self, prefix: Prefix) -> Option<&Arc<LeaseExtra>> {
+    pub fn extra_of(&self, prefix: Prefix) -> Option<&LeaseExtra> {
         self.extra_of_fixed(prefix).or_else(|| self.records.of(prefix)?.extra())
     }
 
@@ -86,7 +85,7 @@ impl Leases {
 
 fn fixed_acceptor(reservation: &Reservation) -> Option<Acceptor<'_>> {
     let lease = reservation.lease.as_deref().filter(|lease| lease.state == LeaseState::Active)?;
-    let relay = lease.extra.as_deref().filter(|extra| extra.reconfigure)?.relay.as_ref()?;
+    let relay = lease.extra.as_ref().filter(|extra| extra.reconfigure())?.relay()?;
     Some(Acceptor {
         prefix: lease.prefix,
         pool: lease.pool,

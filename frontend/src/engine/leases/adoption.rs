@@ -14,7 +14,6 @@ use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::words::{BindingKey, LinkId, LogIndex, Prefix};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
 
 /// At most this many adoptions are queued or in flight.
 const OUTSTANDING_MAX: usize = 256;
@@ -106,7 +105,7 @@ impl Leases {
         ia: IaRef<'_>,
         prefix: Prefix,
         lifetimes: LifetimeWish,
-        extra: Option<Arc<LeaseExtra>>,
+        extra: Option<LeaseExtra>,
     ) -> bool {
         if let Some(claimant) = self.adoptions.outstanding.get(&prefix) {
             return IaRef::of(claimant) == ia;
@@ -141,7 +140,7 @@ impl Leases {
         ia: IaRef<'_>,
         prefix: Prefix,
         lifetimes: LifetimeWish,
-        extra: Option<Arc<LeaseExtra>>,
+        extra: Option<LeaseExtra>,
     ) -> Option<Given> {
         let update = self.adoption(now, ia, prefix, lifetimes, extra)?;
         let pool = self.network.pool(update.pool)?;
@@ -155,7 +154,7 @@ impl Leases {
         ia: IaRef<'_>,
         prefix: Prefix,
         lifetimes: LifetimeWish,
-        extra: Option<Arc<LeaseExtra>>,
+        extra: Option<LeaseExtra>,
     ) -> Option<LeaseUpdate> {
         if !self.session.is_in_service() || !self.is_loaded() || !self.connection.is_welcomed() {
             return None;

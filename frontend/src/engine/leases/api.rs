@@ -72,7 +72,7 @@ pub struct Wanted<'a> {
     pub lifetimes: LifetimeWish,
     /// How the client was reached, and other rare fields. They are kept with the lease; the limit for each port
     /// depends on them (SEC-02).
-    pub extra: Option<&'a Arc<LeaseExtra>>,
+    pub extra: Option<&'a LeaseExtra>,
     /// The link-address of the relay through which a prefix is delegated. Prefixes behind one relay come from the same
     /// ranges where possible, so that the relay's routes aggregate.
     pub relay: Option<u128>,

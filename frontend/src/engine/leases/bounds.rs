@@ -113,7 +113,7 @@ impl Leases {
     }
 
     fn exceeds(&self, limits: &Limits, ia: IaRef<'_>, wanted: &Wanted<'_>) -> bool {
-        let relay = wanted.extra.and_then(|extra| extra.relay.as_ref());
+        let relay = wanted.extra.and_then(|extra| extra.relay());
         self.client_has_too_many(ia, wanted, limits.leases_per_client)
             || relay.is_some_and(|relay| {
                 self.records.is_port_full(ia.link, limits, relay, wanted.limit_correction)

@@ -6,7 +6,6 @@ use super::Leases;
 use super::records::Record;
 use leasehold_proto::words::{PoolId, RelationshipId};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 impl Leases {
     /// The servers and last slots of the pools, to notice whether a configuration changes them.
@@ -39,8 +38,8 @@ impl Leases {
 
     /// Drops the Reconfigure key: the lease has moved to another logical server, for which its client has no key.
     fn forget_key(&mut self, at: u32) {
-        let extra = self.records.get(at).and_then(Record::extra).filter(|extra| extra.reconfigure);
-        if let Some(extra) = extra.map(|extra| Arc::new(extra.without_key())) {
+        let extra = self.records.get(at).and_then(Record::extra).filter(|extra| extra.reconfigure());
+        if let Some(extra) = extra.map(|extra| extra.without_key()) {
             self.records.set_extra(at, Some(extra));
         }
     }

@@ -12,7 +12,6 @@ use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::v1::NameState;
 use leasehold_proto::words::{BindingKey, Duid, PoolId, Prefix};
-use std::sync::Arc;
 
 impl Leases {
     /// What [`Leases::create`] would give; records nothing (SV-303). Its lifetimes obey R3 as well (FO-411). If the
@@ -92,7 +91,7 @@ impl Leases {
         ia: IaRef<'_>,
         prefix: Prefix,
         lifetimes: LifetimeWish,
-        extra: Option<Arc<LeaseExtra>>,
+        extra: Option<LeaseExtra>,
     ) -> Option<Given> {
         let (at, pool, promise) = self.extension(now, ia, prefix, lifetimes)?;
         let contact = self.cluster_time_at_most(now)?;
@@ -124,7 +123,7 @@ impl Leases {
         ia: IaRef<'_>,
         prefix: Prefix,
         lifetimes: LifetimeWish,
-        extra: Option<&Arc<LeaseExtra>>,
+        extra: Option<&LeaseExtra>,
     ) -> Option<Given> {
         let (at, pool, promise) = self.extension(now, ia, prefix, lifetimes)?;
         let is_same = |record: &&Record| record.is_told() && (extra.is_none() || record.extra() == extra);
@@ -171,13 +170,8 @@ impl Leases {
     }
 
     /// Changes the name of a lease that was promised a moment ago.
-    pub(in crate::engine) fn rename(&mut self, prefix: Prefix, name: NameState) {
-        let renamed = |extra: Option<&Arc<LeaseExtra>>| {
-            Some(Arc::new(LeaseExtra {
-                name: Some(Box::new(name)),
-                ..extra.map(|extra| LeaseExtra::clone(extra)).unwrap_or_default()
-            }))
-        };
+    pub(in crate::engine) fn rename(&mut self, prefix: Prefix, name: &NameState) {
+        let renamed = |extra: Option<&LeaseExtra>| Some(LeaseExtra::with_name(extra, name));
         if let Some(promise) = self.untold_fixed_promise(prefix) {
             promise.extra = renamed(promise.extra.as_ref());
         } else if let Some(at) = self.records.find(prefix) {

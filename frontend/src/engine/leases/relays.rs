@@ -26,8 +26,7 @@ pub(super) struct RelaysOnRecord {
 
 impl RelaysOnRecord {
     fn take(&mut self, record: &Record) {
-        let relay =
-            record.extra().and_then(|extra| extra.relay.as_ref()).and_then(|relay| relay.relay_source);
+        let relay = record.extra().and_then(|extra| extra.relay()).and_then(|relay| relay.relay_source);
         if let Some((address, _)) = relay
             && self.found.len() < RELAYS_MAX
         {

@@ -19,15 +19,14 @@ impl Machine {
         if lease.state != LeaseState::Abandoned {
             self.quarantines.remove(&lease.prefix);
         }
-        if !self.has_earlier_reminder(&lease) {
-            self.due.remind(self.ending_of(&lease), Due::Lease(lease.prefix));
-        }
-        if self.changes.is_some() {
-            self.list_lease(self.leases.get(&lease.prefix).cloned(), &lease);
-        }
         let free_max =
             if lease.state == LeaseState::Free { self.free_max(lease.binding.link) } else { u64::MAX };
-        self.leases.put(lease, &self.pools, &mut self.ranges, free_max);
+        let lease = Arc::new(lease);
+        let old = self.leases.put(&lease, &self.pools, &mut self.ranges, free_max);
+        if !self.has_earlier_reminder(old.as_deref(), &lease) {
+            self.due.remind(self.ending_of(&lease), Due::Lease(lease.prefix));
+        }
+        self.list_lease(old, &lease);
         self.tidy_reminders();
     }
 
@@ -54,9 +53,9 @@ impl Machine {
 
     /// Whether there is an earlier reminder of this lease. An extension leaves it there, and the lease is looked at
     /// again when that moment comes. So a renewal changes no reminder.
-    fn has_earlier_reminder(&self, lease: &Lease) -> bool {
+    fn has_earlier_reminder(&self, old: Option<&Lease>, lease: &Lease) -> bool {
         let moment = |l: &Lease| expires_at(l.valid_until, l.valid, &self.timing());
-        self.leases.get(&lease.prefix).is_some_and(|old| {
+        old.is_some_and(|old| {
             old.state == LeaseState::Active
                 && lease.state == LeaseState::Active
                 && old.valid_until != ClusterTime::NEVER

@@ -305,7 +305,7 @@ impl Machine {
     }
 
     pub(super) fn tell_lease(&self, update: &LeaseUpdate, audience: Audience, out: &mut Applied) {
-        if let Some(lease) = self.leases.get(&update.prefix) {
+        if let Some(lease) = self.leases.just_changed(update.prefix) {
             out.tell(audience, StoreEvent::Lease(Arc::clone(lease)));
         }
     }

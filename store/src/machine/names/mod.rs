@@ -84,7 +84,7 @@ impl Machine {
     fn name_and_left(&self, lease: &Lease) -> Option<(NameRow, Vec<u128>)> {
         let network = self.network.as_ref()?;
         let names = network.link(lease.binding.link)?.names.as_ref().filter(|names| names.updates())?;
-        let name = lease.extra.as_ref()?.name.as_ref().filter(|name| !name.is_given_up())?;
+        let name = lease.extra.as_ref()?.name().filter(|name| !name.is_given_up())?;
         let waiting = |zone: &v1::Zone| ZoneUpdate {
             zone: zone.name.clone(),
             state: UpdateState::Waiting.into(),

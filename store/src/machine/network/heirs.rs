@@ -152,8 +152,8 @@ impl Machine {
         let is_same_server = lease.pool == pool || server_of(lease.pool) == server_of(pool);
         let mut lease = lease.clone();
         lease.pool = pool;
-        if !is_same_server && let Some(extra) = lease.extra.as_ref().filter(|extra| extra.reconfigure) {
-            lease.extra = Some(Arc::new(extra.without_key()));
+        if !is_same_server && let Some(extra) = lease.extra.as_ref().filter(|extra| extra.reconfigure()) {
+            lease.extra = Some(extra.without_key());
         }
         lease
     }

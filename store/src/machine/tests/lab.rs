@@ -129,7 +129,10 @@ impl Lab {
         let (applied, changes) = self.machine.apply_with_changes(LogIndex(self.index), &batch);
         self.changes.extend(changes.iter().map(|change| change.kind));
         invariants::check(&self.machine).unwrap();
-        assert!(applied.rows.is_sorted_by(|one, next| one.key < next.key), "one row for each key, in order");
+        assert!(
+            applied.rows.iter().is_sorted_by(|one, next| one.0 < next.0),
+            "one row for each key, in order"
+        );
         applied
     }
 

@@ -7,7 +7,6 @@ use leasehold_proto::v1::UpdateState::{self, Done, Refused, Taken};
 use leasehold_proto::v1::{self, NameUpdates};
 use leasehold_proto::words::Epoch;
 use std::ops::Bound;
-use std::sync::Arc;
 
 const FORWARD: &str = "lab";
 const REVERSE: &str = "8.b.d.0.1.0.0.2.ip6.arpa";
@@ -29,10 +28,7 @@ fn serving() -> (Lab, Epoch) {
 
 fn with_name(update: LeaseUpdate, name: &str) -> LeaseUpdate {
     let name = Some(v1::NameState { fqdn: format!("{name}.lab"), flags: 1, dns_state: 0 });
-    LeaseUpdate {
-        extra: Some(Arc::new(LeaseExtra { name: name.map(Box::new), ..Default::default() })),
-        ..update
-    }
+    LeaseUpdate { extra: Some(LeaseExtra::new(None, false, name.as_ref())), ..update }
 }
 
 impl Lab {

@@ -325,12 +325,9 @@ fn a_registration_is_listed_when_it_gets_shorter_moves_or_is_first_heard_after_a
     for secs in [200, 201, 3] {
         tell(&mut lab, a, 0x900, 1, secs);
     }
-    let relay = Some(RelayData {
-        peer_address: 9.into(),
-        relay_chain: Box::default(),
-        relay_source: Some((1.into(), 547)),
-    });
-    let extra = Some(Arc::new(LeaseExtra { relay, ..LeaseExtra::default() }));
+    let relay =
+        Some(RelayData { peer_address: 9.into(), relay_chain: &[], relay_source: Some((1.into(), 547)) });
+    let extra = Some(LeaseExtra::new(relay, false, None));
     let moved = RegistrationUpdate { extra, ..update(&lab, 0x900, 1, 100) };
     tell_update(&mut lab, a, moved.clone());
     assert_eq!(lab.take_changes(), [Registered, Renewed, Renewed]);

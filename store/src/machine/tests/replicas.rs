@@ -184,10 +184,10 @@ proptest! {
             let index = LogIndex(n as u64 + 1);
             let applied = machine.apply(index, &batch);
             invariants::check(&machine).map_err(TestCaseError::fail)?;
-            for row in &applied.rows {
-                match &row.value {
-                    Some(value) => { copy.insert(row.key.clone(), value.clone()); }
-                    None => { copy.remove(&row.key); }
+            for (key, value) in applied.rows.iter() {
+                match value {
+                    Some(value) => { copy.insert(key.to_vec(), value.to_vec()); }
+                    None => { copy.remove(key); }
                 }
             }
             prop_assert_eq!(rows(&machine), copy.iter().map(|(k, v)| (k.clone(), v.clone())).collect::<Vec<_>>());

@@ -106,7 +106,7 @@ pub(super) async fn count_reconfigurable(replica: &SharedReplica, filter: &Filte
             for (prefix, lease) in leases_above(&replica.machine, after).take(PIECE_LOOKED_AT) {
                 last = Some(prefix);
                 let Some(lease) = &lease else { continue };
-                let accepts = lease.extra.as_ref().is_some_and(|extra| extra.reconfigure);
+                let accepts = lease.extra.as_ref().is_some_and(|extra| extra.reconfigure());
                 count += u64::from(accepts && filter.wants(lease, &replica.machine));
             }
             last

@@ -21,7 +21,7 @@ pub(super) enum Key<'k> {
 }
 
 pub(super) fn keys_of(lease: &Lease) -> impl Iterator<Item = Key<'_>> {
-    let relay = lease.extra.as_ref().and_then(|extra| extra.relay.as_ref());
+    let relay = lease.extra.as_ref().and_then(|extra| extra.relay());
     let of_relays =
         relay.into_iter().flat_map(relay_path::identifiers).map(|(code, value)| Key::OfRelay(code, value));
     [Key::Link(lease.binding.link), Key::Duid(lease.binding.duid.as_bytes())].into_iter().chain(of_relays)
@@ -107,7 +107,7 @@ pub(super) fn sent(lease: &Lease, ended: bool, network: Option<&Network>, now: C
     let preferred_secs =
         lease.preferred.finite_secs().map_or(u32::MAX, |secs| secs.saturating_sub(silent_secs));
     let link = network.and_then(|network| network.link(lease.binding.link));
-    let path = lease.extra.as_ref().and_then(|extra| relay_path::of(extra.relay.as_ref()?));
+    let path = lease.extra.as_ref().and_then(|extra| relay_path::of(extra.relay()?));
     let of_relay = path.as_ref().map(|path| path.link_address.clone()).filter(|address| !address.is_empty());
     let of_link = link.and_then(|link| link.prefixes.first()).map(|prefix| prefix.ip().octets().to_vec());
     let v1::Lease { relay, name, .. } = lease.into();

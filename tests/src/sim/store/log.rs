@@ -148,10 +148,10 @@ impl World {
         let state = &mut self.store.nodes[node];
         while state.unflushed.len() > keep {
             let Some(rows) = state.unflushed.pop_front() else { break };
-            for row in rows {
-                match row.value {
-                    Some(value) => state.disk.insert(row.key, value),
-                    None => state.disk.remove(&row.key),
+            for (key, value) in rows.iter() {
+                match value {
+                    Some(value) => state.disk.insert(key.to_vec(), value.to_vec()),
+                    None => state.disk.remove(key),
                 };
             }
         }

@@ -18,7 +18,7 @@ use super::world::World;
 use leasehold_proto::time::ClusterTime;
 use leasehold_store::hub::{Hub, HubSettings, LeaderClock, Token};
 use leasehold_store::machine::{Command, CommandBatch, Found, Machine};
-use leasehold_store::row::Row;
+use leasehold_store::row::Rows;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ pub(super) struct Node {
     disk_lost: bool,
     leader_clock: Option<LeaderClock>,
     disk: BTreeMap<Vec<u8>, Vec<u8>>,
-    unflushed: VecDeque<Vec<Row>>,
+    unflushed: VecDeque<Rows>,
     proposed: Vec<(Option<Token>, Command)>,
     flush_due: bool,
     tick_pending: bool,

@@ -205,7 +205,7 @@ fn location_of<'t>(topology: &'t Topology, acceptor: &Acceptor<'_>) -> Option<Li
 }
 
 /// Where a Reconfigure is sent. `None` if the address is link-local and no interface serves its link.
-fn way_to(relay: &RelayData, interface: Option<u32>) -> Option<ReplyTo> {
+fn way_to(relay: RelayData<'_>, interface: Option<u32>) -> Option<ReplyTo> {
     let (address, port) = match relay.relay_source {
         Some(outermost) => outermost,
         None if relay.relay_chain.is_empty() => (relay.peer_address, CLIENT_PORT),
@@ -223,12 +223,12 @@ fn way_to(relay: &RelayData, interface: Option<u32>) -> Option<ReplyTo> {
 
 /// Puts a message into `out`, inside as many Relay-reply levels as the client was last heard through. False if the
 /// recorded chain cannot be read, or is too long. Neither is expected, since the chain came from a valid datagram.
-fn wrap(relay: &RelayData, message: &[u8], out: &mut Vec<u8>) -> bool {
+fn wrap(relay: RelayData<'_>, message: &[u8], out: &mut Vec<u8>) -> bool {
     if relay.relay_chain.is_empty() {
         out.extend_from_slice(message);
         return true;
     }
-    let Ok(chain) = RelayChain::decode_stored(&relay.relay_chain) else { return false };
+    let Ok(chain) = RelayChain::decode_stored(relay.relay_chain) else { return false };
     let mut writer = Writer::new(out, PAYLOAD_LEN_MAX);
     encode_relay_reply(&chain, &mut writer, |inner| inner.raw(message)).is_ok() && writer.finish().is_ok()
 }

@@ -212,7 +212,9 @@ fn sec_09_a_name_that_a_client_sends_is_used_for_nothing_unchecked() {
     assert!(reply.option(opt::CLIENT_FQDN).is_none());
     for message in &lab.to_store {
         if let ToStore::Batch(batch) = message {
-            assert!(batch.updates.iter().all(|u| u.extra.as_ref().is_none_or(|extra| extra.name.is_none())));
+            assert!(
+                batch.updates.iter().all(|u| u.extra.as_ref().is_none_or(|extra| extra.name().is_none()))
+            );
         }
     }
 }

@@ -82,7 +82,7 @@ fn a_new_lease_allocates_only_the_way_to_its_client() {
     // Tables grow now and then, and often while they are small.
     let direct = (0..120).map(|client| allocations(&mut lab, request(client).as_ref())).min();
     let relayed = (120..240).map(|client| allocations(&mut lab, &through(b"port-1", request(client)))).min();
-    assert_eq!((direct, relayed), (Some(0), Some(2)));
+    assert_eq!((direct, relayed), (Some(0), Some(1)));
 }
 
 #[test]

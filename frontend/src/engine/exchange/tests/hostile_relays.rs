@@ -116,8 +116,8 @@ fn chains(lab: &Lab) -> Vec<usize> {
         ToStore::Batch(batch) => Some(batch),
         _ => None,
     });
-    let extras = batches.flat_map(|batch| &batch.updates).filter_map(|update| update.extra.as_deref());
-    extras.filter_map(|extra| extra.relay.as_ref()).map(|relay| relay.relay_chain.len()).collect()
+    let extras = batches.flat_map(|batch| &batch.updates).filter_map(|update| update.extra.as_ref());
+    extras.filter_map(|extra| extra.relay()).map(|relay| relay.relay_chain.len()).collect()
 }
 
 #[test]

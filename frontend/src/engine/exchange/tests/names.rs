@@ -54,7 +54,7 @@ fn named(message: Msg, flags: u8, name: &[u8]) -> Msg {
 
 /// The name that the lease has, with the flags.
 fn noted(lab: &Lab) -> Option<(String, u32)> {
-    let name = lab.engine.leases.extra_of(prefix(&format!("{ADDRESS}/128")))?.name.clone()?;
+    let name = lab.engine.leases.extra_of(prefix(&format!("{ADDRESS}/128")))?.name()?;
     Some((name.fqdn, name.flags))
 }
 

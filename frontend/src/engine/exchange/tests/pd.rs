@@ -326,7 +326,7 @@ fn pd_13_the_reply_is_the_same_through_a_relay_and_the_way_back_is_stored() {
         }
         _ => None,
     });
-    let relay = stored.and_then(|extra| extra.relay.clone()).expect("relay data");
+    let relay = stored.as_ref().and_then(|extra| extra.relay()).expect("relay data");
     assert_eq!(relay.peer_address, super::lab::ip("fe80::c"));
     assert!(relay.relay_chain.windows(6).any(|octets| octets == b"port-1"));
 }

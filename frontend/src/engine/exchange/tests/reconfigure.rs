@@ -145,13 +145,13 @@ fn bound(lab: &mut Lab) -> (String, [u8; 16]) {
 /// A lease of another session, of a client that was heard directly.
 fn others_lease(lab: &mut Lab, what: &str, client: &[u8], extra: Option<LeaseExtra>) {
     let mut lease = lab.lease_record(prefix(what), ADDRESSES, IaKind::Na, client, 1, LeaseState::Active);
-    lease.extra = extra.map(Arc::new);
+    lease.extra = extra;
     lab.event(StoreEvent::Lease(Arc::new(lease)));
 }
 
 fn direct() -> Option<LeaseExtra> {
-    let relay = RelayData { peer_address: ip("fe80::c"), relay_chain: Box::default(), relay_source: None };
-    Some(LeaseExtra { relay: Some(relay), reconfigure: true, name: None })
+    let relay = RelayData { peer_address: ip("fe80::c"), relay_chain: &[], relay_source: None };
+    Some(LeaseExtra::new(Some(relay), true, None))
 }
 
 #[test]
@@ -293,7 +293,7 @@ fn sv_406_what_is_needed_to_reach_a_client_is_recorded_with_its_lease_and_no_mor
             ToStore::Batch(batch) => batch.updates.first(),
             _ => None,
         });
-        promise.expect("a promise").extra.as_deref().cloned()
+        promise.expect("a promise").extra.clone()
     };
     assert_eq!(extra_of(&mut lab(), true), direct());
     assert_eq!(extra_of(&mut lab(), false), None, "a direct client's record stays small");

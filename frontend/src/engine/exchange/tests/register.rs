@@ -145,7 +145,7 @@ fn sv_381_a_relayed_registration_goes_back_through_the_relay() {
     assert_eq!((reply.kind, reply.to.port), (ServerMessageKind::AddrRegReply, 547));
     assert_eq!((reply.levels.len(), reply.levels[0].0.peer_address), (1, ip(OWN)));
     let [update] = &updates(&mut lab)[..] else { panic!("one update") };
-    let heard = update.extra.as_ref().and_then(|extra| extra.relay.as_ref()).expect("its relay");
+    let heard = update.extra.as_ref().and_then(|extra| extra.relay()).expect("its relay");
     assert!(heard.relay_chain.ends_with(b"if-1"), "{heard:?}");
     assert_eq!(RegistrationUpdate::try_from(&v1::Registration::from(update)).as_ref(), Ok(update));
 }

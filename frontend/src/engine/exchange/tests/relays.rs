@@ -174,7 +174,7 @@ fn lq_07_the_way_to_a_relayed_client_is_recorded() {
         })
         .flatten()
         .expect("a promise with relay data");
-    let relay = extra.relay.clone().expect("relay data");
+    let relay = extra.relay().expect("relay data");
     assert_eq!(relay.peer_address, super::lab::ip("fe80::c"));
     let mut innermost = relayed("2001:db8:1::1", &[(opt::INTERFACE_ID, b"in")], []);
     innermost.truncate(innermost.len() - 4);

@@ -82,8 +82,8 @@ fn sec_05_a_relay_through_which_clients_have_leases_goes_on_being_heard() {
         LeaseState::Active,
     );
     let relay_source = Some((ip(RELAY), 547));
-    let relay = RelayData { peer_address: 1.into(), relay_chain: Box::default(), relay_source };
-    lease.extra = Some(Arc::new(LeaseExtra { relay: Some(relay), reconfigure: false, name: None }));
+    let relay = RelayData { peer_address: 1.into(), relay_chain: &[], relay_source };
+    lease.extra = Some(LeaseExtra::new(Some(relay), false, None));
     lab.event(StoreEvent::Lease(Arc::new(lease)));
     while lab.engine.survey(lab.now) {}
     let renew = relayed("2001:db8:1::1", &[], Msg::renew().na(1, &["2001:db8:1::1810"]));

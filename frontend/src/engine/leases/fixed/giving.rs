@@ -9,7 +9,6 @@ use leasehold_proto::lifetimes::LifetimeWish;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::words::{BindingKey, PoolId, Prefix};
-use std::sync::Arc;
 use std::time::Duration;
 
 /// How long an IA is not given a fixed address that it declined. Without a pause it would decline again and again, and
@@ -93,7 +92,7 @@ impl Leases {
         now: LocalTime,
         ia: IaRef<'_>,
         given: Given,
-        extra: Option<Arc<LeaseExtra>>,
+        extra: Option<LeaseExtra>,
     ) -> Option<Given> {
         let Given { prefix, preferred, valid, .. } = given;
         let update = self.fixed_update(now, UpdateKind::Promise, ia, prefix)?;
@@ -132,7 +131,7 @@ impl Leases {
     }
 
     /// The rare fields that a fixed lease was last promised with.
-    pub(in crate::engine::leases) fn extra_of_fixed(&self, prefix: Prefix) -> Option<&Arc<LeaseExtra>> {
+    pub(in crate::engine::leases) fn extra_of_fixed(&self, prefix: Prefix) -> Option<&LeaseExtra> {
         self.last_extra(prefix).map(|(_, extra)| extra)
     }
 
@@ -145,7 +144,7 @@ impl Leases {
         }
     }
 
-    fn last_extra(&self, prefix: Prefix) -> Option<(&BindingKey, &Arc<LeaseExtra>)> {
+    fn last_extra(&self, prefix: Prefix) -> Option<(&BindingKey, &LeaseExtra)> {
         if let Some(untold) = self.fixed.untold.get(prefix, Step::Promise) {
             return Some((&untold.binding, untold.extra.as_ref()?));
         }

@@ -27,10 +27,8 @@ pub(super) struct Binding {
     next: u32,
 }
 
+/// Its link and its DUID are those of its bindings, of which it has at least one.
 pub(super) struct Client {
-    pub(super) link: LinkId,
-    duid: Duid,
-    bindings: u32,
     /// The newest binding of this client.
     first: u32,
     pub(super) leases: LeaseCounts,
@@ -92,7 +90,7 @@ impl Records {
 
     /// The DUID of an IA's client, shared with the records if it is known there.
     pub(in crate::engine::leases) fn shared_duid(&self, ia: IaRef<'_>) -> Option<Duid> {
-        self.client_of(ia).map(|client| client.duid.clone())
+        Some(self.bindings.get(self.client_of(ia)?.first)?.key.duid.clone())
     }
 
     /// Whether the client of an IA found this address in use by somebody else, and nobody has held it since.
@@ -127,7 +125,8 @@ impl Records {
     }
 
     fn find_client(&self, link: LinkId, duid: &[u8], hash: u64) -> Option<u32> {
-        let same = |c: u32| self.clients.get(c).is_some_and(|c| c.link == link && c.duid.as_bytes() == duid);
+        let key_of = |client: u32| Some(&self.bindings.get(self.clients.get(client)?.first)?.key);
+        let same = |client| key_of(client).is_some_and(|key| key.link == link && key.duid.as_bytes() == duid);
         self.by_client.find(hash, same)
     }
 
@@ -152,7 +151,7 @@ impl Records {
             after.prev = at;
         }
         if let Some(c) = self.clients.get_mut(client) {
-            (c.first, c.bindings) = (at, c.bindings + 1);
+            c.first = at;
         }
         self.by_binding.insert(HashKey::binding(client_hash, wanted.kind, wanted.iaid), at);
         at
@@ -162,13 +161,7 @@ impl Records {
         if let Some(at) = self.find_client(wanted.link, wanted.duid.as_bytes(), hash) {
             return at;
         }
-        let new = Client {
-            link: wanted.link,
-            duid: wanted.duid.clone(),
-            bindings: 0,
-            first: NONE,
-            leases: LeaseCounts::default(),
-        };
+        let new = Client { first: NONE, leases: LeaseCounts::default() };
         let at = self.clients.insert(new);
         self.by_client.insert(hash, at);
         at
@@ -193,8 +186,7 @@ impl Records {
         if prev == NONE {
             c.first = next;
         }
-        c.bindings -= 1;
-        if c.bindings > 0 {
+        if c.first != NONE {
             return;
         }
         self.by_client.remove(client_hash, client);

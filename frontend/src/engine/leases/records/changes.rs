@@ -10,14 +10,13 @@ use leasehold_proto::lifetimes::Promise;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::words::{BindingKey, LogIndex, PoolId, Prefix};
-use std::sync::Arc;
 
 /// A lease that begins now: what its client is promised, and how the client was reached.
 pub(in crate::engine::leases) struct NewHolding<'h> {
     pub(in crate::engine::leases) pool: PoolId,
     pub(in crate::engine::leases) promise: &'h Promise,
     pub(in crate::engine::leases) contact: ClusterTime,
-    pub(in crate::engine::leases) extra: Option<Arc<LeaseExtra>>,
+    pub(in crate::engine::leases) extra: Option<LeaseExtra>,
 }
 
 impl Records {

@@ -206,7 +206,7 @@ impl Records {
         &self,
         link: LinkId,
         limits: &Limits,
-        relay: &RelayData,
+        relay: RelayData<'_>,
         limit_correction: LimitCorrection,
     ) -> bool {
         self.ports.is_full(link, limits, relay, limit_correction)
@@ -224,18 +224,16 @@ impl Records {
 
     /// Counts a record's lease for its client, its link and its ports.
     pub(super) fn count(&mut self, at: u32) {
-        if let Some((lease, client)) = self.counted(at) {
+        if let Some((lease, link, client)) = self.counted(at) {
             client.leases.count(lease);
-            let link = client.link;
             self.crowds.count(link, lease.state);
         }
         self.count_at_port(at);
     }
 
     pub(super) fn uncount(&mut self, at: u32) {
-        if let Some((lease, client)) = self.counted(at) {
+        if let Some((lease, link, client)) = self.counted(at) {
             client.leases.uncount(lease);
-            let link = client.link;
             self.crowds.uncount(link, lease.state);
         }
         self.uncount_at_port(at);
@@ -256,18 +254,18 @@ impl Records {
             return;
         }
         let Some(record) = self.slab.get(at).filter(|r| r.state != LeaseState::Free) else { return };
-        let relay = record.extra.as_ref().and_then(|extra| extra.relay.as_ref());
+        let relay = record.extra.as_ref().and_then(|extra| extra.relay());
         if let (Some(relay), Some(binding)) = (relay, self.bindings.get(record.binding)) {
             let lease = Counted { kind: binding.key.kind, state: record.state, usage: record.usage };
             self.ports.change(binding.key.link, relay, |leases| change(leases, lease));
         }
     }
 
-    /// How a record is counted, and for which client.
-    fn counted(&mut self, at: u32) -> Option<(Counted, &mut Client)> {
+    /// How a record is counted, and for which link and client.
+    fn counted(&mut self, at: u32) -> Option<(Counted, LinkId, &mut Client)> {
         let record = self.slab.get(at)?;
         let binding = self.bindings.get(record.binding)?;
         let lease = Counted { kind: binding.key.kind, state: record.state, usage: record.usage };
-        Some((lease, self.clients.get_mut(binding.client)?))
+        Some((lease, binding.key.link, self.clients.get_mut(binding.client)?))
     }
 }

@@ -5,7 +5,7 @@
 //! counted with each change. Look-ups allocate nothing. It knows only one rule, R2's: an address is free if it has no
 //! record, or one that was read as Free.
 //!
-//! A record takes 112 octets; with its binding, its client and the indexes it takes about 280.
+//! A record takes 112 octets; with its binding, its client and the indexes it takes about 250.
 
 mod bindings;
 mod changes;
@@ -37,7 +37,6 @@ use leasehold_proto::words::{BindingKey, LogIndex, PoolId, Prefix};
 use ports::Ports;
 use registry::Registered;
 use slab::Slab;
-use std::sync::Arc;
 
 /// How many records or bindings are freed in one step.
 const FREED_PER_STEP: usize = 8192;
@@ -262,7 +261,7 @@ impl Records {
     }
 
     /// Sets the rare fields of a record. If they are the same as before, no port is counted again.
-    pub(super) fn set_extra(&mut self, at: u32, extra: Option<Arc<LeaseExtra>>) {
+    pub(super) fn set_extra(&mut self, at: u32, extra: Option<LeaseExtra>) {
         if self.slab.get(at).is_some_and(|record| record.extra == extra) {
             return;
         }

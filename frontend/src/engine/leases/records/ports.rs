@@ -101,7 +101,7 @@ impl Ports {
     }
 
     /// Changes the counts of a client's ports.
-    pub(super) fn change(&mut self, link: LinkId, relay: &RelayData, change: impl Fn(&mut LeaseCounts)) {
+    pub(super) fn change(&mut self, link: LinkId, relay: RelayData<'_>, change: impl Fn(&mut LeaseCounts)) {
         let names = self.names(link, relay);
         for name in [names.link_layer, names.interface_id, names.remote_id].into_iter().flatten() {
             let entry = self.table.entry(name, |port| port.name == name, |port| port.name);
@@ -118,7 +118,7 @@ impl Ports {
         &self,
         link: LinkId,
         limits: &Limits,
-        relay: &RelayData,
+        relay: RelayData<'_>,
         limit_correction: LimitCorrection,
     ) -> bool {
         if !self.kinds.any() {
@@ -137,9 +137,9 @@ impl Ports {
         self.table.find(name, |port| port.name == name).map(|port| port.leases).unwrap_or_default()
     }
 
-    fn names(&self, link: LinkId, relay: &RelayData) -> PortNames {
+    fn names(&self, link: LinkId, relay: RelayData<'_>) -> PortNames {
         // Another release may have stored the chain in another form. Then the port has no name.
-        let Ok(chain) = RelayChain::decode_stored(&relay.relay_chain) else { return PortNames::default() };
+        let Ok(chain) = RelayChain::decode_stored(relay.relay_chain) else { return PortNames::default() };
         let levels = chain.levels();
         let name = |kind: u8, write: &dyn Fn(&mut SipHasher13)| {
             let mut hash = self.key.port(kind, link);

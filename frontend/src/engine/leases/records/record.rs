@@ -9,7 +9,6 @@ use leasehold_proto::lease::{LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::lifetimes::Promise;
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::words::{BindingKey, LogIndex, PoolId, Prefix};
-use std::sync::Arc;
 
 /// One address or prefix as this frontend knows it.
 pub(in crate::engine::leases) struct Record {
@@ -29,7 +28,7 @@ pub(in crate::engine::leases) struct Record {
     pub(super) dirty_at: u64,
     /// Since when the store's record has its state. For a free lease this is when it became free.
     pub(super) since: ClusterTime,
-    pub(super) extra: Option<Arc<LeaseExtra>>,
+    pub(super) extra: Option<LeaseExtra>,
     pub(super) binding: u32,
     pub(super) prev: u32,
     pub(super) next: u32,
@@ -73,7 +72,7 @@ impl Record {
     }
 
     /// The rare fields.
-    pub(in crate::engine::leases) fn extra(&self) -> Option<&Arc<LeaseExtra>> {
+    pub(in crate::engine::leases) fn extra(&self) -> Option<&LeaseExtra> {
         self.extra.as_ref()
     }
 

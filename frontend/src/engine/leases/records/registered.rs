@@ -15,7 +15,6 @@ use leasehold_proto::network::Limits;
 use leasehold_proto::registration::{Registration, RegistrationUpdate};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::words::{BindingKey, Duid, IaKind, LinkId, Prefix, RangeId};
-use std::sync::Arc;
 
 /// A client may have this many times as many registrations on a link as it may have leases. Why four: besides a stable
 /// address, a host has a temporary one for each of seven days (RFC 8981 §3.8), in each of several prefixes.
@@ -38,7 +37,7 @@ impl Leases {
         duid: &[u8],
         address: u128,
         valid: Lifetime,
-        extra: Option<Arc<LeaseExtra>>,
+        extra: Option<LeaseExtra>,
     ) -> Result<(), NoRegistration> {
         // A clean stop waits until the store knows everything, and new registrations must not delay it.
         if !self.is_loaded() || self.session.is_stopping() {

@@ -7,7 +7,6 @@ use leasehold_proto::registration::{Registration, RegistrationUpdate};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::words::{Duid, LinkId, LogIndex};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 #[derive(Debug)]
 pub(super) struct Entry {
@@ -21,7 +20,7 @@ pub(super) struct Entry {
     version: LogIndex,
     is_dirty: bool,
     /// How the client was heard, until the store is told.
-    extra: Option<Arc<LeaseExtra>>,
+    extra: Option<LeaseExtra>,
     /// The registration was seen or changed since the load began.
     is_confirmed: bool,
 }

@@ -294,10 +294,8 @@ fn rare_fields_are_sent_only_when_they_changed() {
     let mut b = Bench::ready();
     let key = binding(1, IaKind::Na);
     let extra = |n| {
-        Some(Arc::new(leasehold_proto::lease::LeaseExtra {
-            name: Some(Box::new(v1::NameState { fqdn: String::new(), flags: n, dns_state: 0 })),
-            ..Default::default()
-        }))
+        let name = v1::NameState { fqdn: String::new(), flags: n, dns_state: 0 };
+        Some(leasehold_proto::lease::LeaseExtra::with_name(None, &name))
     };
     let prefix = b
         .leases

@@ -199,7 +199,7 @@ fn a_word_of_a_lower_version_changes_nothing() {
 #[test]
 fn rare_fields_told_here_last_stay_when_older_ones_are_read_meanwhile() {
     let mut b = Bench::ready();
-    let extra = |reconfigure| Some(Arc::new(LeaseExtra { reconfigure, ..LeaseExtra::default() }));
+    let extra = |reconfigure| Some(LeaseExtra::new(None, reconfigure, None));
     let key = binding(9, IaKind::Na);
     b.lease(&b.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO));
     b.leases.extend(b.now(), IaRef::of(&key), address(200), LifetimeWish::default(), extra(true)).unwrap();
@@ -208,5 +208,5 @@ fn rare_fields_told_here_last_stay_when_older_ones_are_read_meanwhile() {
     before.extra = extra(false);
     b.lease(&before);
     b.answer(&[]);
-    assert!(b.leases.extra_of(address(200)).unwrap().reconfigure, "so the store has it now");
+    assert!(b.leases.extra_of(address(200)).unwrap().reconfigure(), "so the store has it now");
 }

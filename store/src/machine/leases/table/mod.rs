@@ -14,6 +14,7 @@ use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::words::{BindingKey, Duid, Epoch, LinkId, LogIndex, PoolId, Prefix, RelationshipId};
 use queues::FreeingQueues;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::sync::Arc;
@@ -80,14 +81,21 @@ fn relationship_of(lease: &Lease, pools: &PoolTable) -> Option<RelationshipId> {
 }
 
 impl LeaseTable {
-    /// Adds a record, or stores it in place of the one before.
+    /// Adds a record, or stores it in place of the one before, which it returns.
     ///
     /// A record that becomes free is removed at once in two cases. Its address is not offered any more: then nothing
     /// needs the record, and other pools wait until it is gone. Or its link has `free_max` free records already.
-    pub(super) fn put(&mut self, lease: Lease, pools: &PoolTable, ranges: &mut RangeTable, free_max: u64) {
+    pub(super) fn put(
+        &mut self,
+        lease: &Arc<Lease>,
+        pools: &PoolTable,
+        ranges: &mut RangeTable,
+        free_max: u64,
+    ) -> Option<Arc<Lease>> {
         let prefix = lease.prefix;
         self.acked_until_max = self.acked_until_max.max(lease.acked_until);
-        let old = self.records.get(&prefix).cloned();
+        let place = self.records.entry(prefix);
+        let old = if let Entry::Occupied(old) = &place { Some(Arc::clone(old.get())) } else { None };
         if let Some(old) = &old {
             self.counts.count(old, pools, false);
             if old.state.awaits_freeing()
@@ -100,23 +108,32 @@ impl LeaseTable {
             let is_offered = pools.get(&lease.pool).is_some_and(|p| p.offers(prefix));
             let free = self.counts.free_on_link.get(&lease.binding.link);
             if !is_offered || free.is_some_and(|free| *free >= free_max) {
-                return self.remove(prefix, pools, ranges);
+                self.remove(prefix, pools, ranges);
+                return old;
             }
         } else if lease.state.awaits_freeing()
-            && let Some(relationship) = relationship_of(&lease, pools)
+            && let Some(relationship) = relationship_of(lease, pools)
         {
             self.queues.enter(relationship, (lease.version, prefix));
         }
-        self.counts.count(&lease, pools, true);
+        self.counts.count(lease, pools, true);
         if old.as_ref().is_none_or(|old| old.binding != lease.binding) {
             if let Some(old) = &old {
                 self.by_binding.remove(&old.binding, prefix);
             }
             self.by_binding.insert(&lease.binding, prefix);
         }
-        let new = Arc::new(lease);
-        self.records.insert(prefix, Arc::clone(&new));
-        self.changed.push(LeaseChange { prefix, old, new: Some(new) });
+        place.insert_entry(Arc::clone(lease));
+        self.changed.push(LeaseChange { prefix, old: old.clone(), new: Some(Arc::clone(lease)) });
+        old
+    }
+
+    /// A record. It takes no search if it is the one that has changed last.
+    pub(super) fn just_changed(&self, prefix: Prefix) -> Option<&Arc<Lease>> {
+        match self.changed.last() {
+            Some(last) if last.prefix == prefix => last.new.as_ref(),
+            _ => self.records.get(&prefix),
+        }
     }
 
     /// Removes a free record.
@@ -198,6 +215,11 @@ impl LeaseTable {
         self.records.insert(lease.prefix, Arc::new(lease));
     }
 
+    /// Adds many records as their rows have them. That takes no searches, and the tree's nodes are full.
+    pub(in crate::machine) fn read_all(&mut self, leases: FromDisk<Vec<(Prefix, Arc<Lease>)>>) {
+        self.records.append(&mut leases.into_record().into_iter().collect());
+    }
+
     pub(in crate::machine) fn read_acked_until_max(&mut self, acked_until_max: ClusterTime) {
         self.acked_until_max = acked_until_max;
     }
@@ -215,16 +237,19 @@ impl LeaseTable {
         self.changed.push(LeaseChange { prefix, old: same.clone(), new: same });
     }
 
+    /// A tree that was filled one by one in the order of its keys is half empty. One that is collected is full.
+    pub(in crate::machine) fn compact(&mut self) {
+        self.records = std::mem::take(&mut self.records).into_iter().collect();
+    }
+
     /// Makes the index and the counts anew from the records.
     pub(in crate::machine) fn index_anew(&mut self, pools: &PoolTable) {
-        // A tree that was filled in the order of its keys is half empty. One that is collected is full.
-        self.records = std::mem::take(&mut self.records).into_iter().collect();
-        self.by_binding = self.index();
+        self.by_binding = ByBinding::of(self.bindings());
         self.count_anew(pools);
     }
 
-    fn index(&self) -> ByBinding {
-        ByBinding::of(self.records.iter().map(|(prefix, lease)| (&lease.binding, *prefix)))
+    fn bindings(&self) -> impl ExactSizeIterator<Item = (&BindingKey, Prefix)> {
+        self.records.iter().map(|(prefix, lease)| (&lease.binding, *prefix))
     }
 
     fn count_anew(&mut self, pools: &PoolTable) {
@@ -277,7 +302,7 @@ impl LeaseTable {
                 }
             }
         }
-        if self.by_binding != self.index() {
+        if !self.by_binding.is_of(self.bindings()) {
             return Err("the index of bindings is not what the records say".to_owned());
         }
         if self.counts.free_by_age != counts.free_by_age {

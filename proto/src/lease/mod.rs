@@ -2,11 +2,12 @@
 //!
 //! A lease is one address or prefix in a binding, with its lifetimes and state. Every update is about one lease.
 
+mod extra;
+
+pub use extra::{LeaseExtra, RelayData};
+
 use crate::time::{ClusterTime, Lifetime};
-use crate::v1::NameState;
 use crate::words::{BindingKey, Duid, Epoch, IaKind, LinkId, LogIndex, PoolId, Prefix};
-use std::net::Ipv6Addr;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// The state of a lease. Numbers and names are those of RFC 8156 §5.5.1 (FO-802).
@@ -80,39 +81,6 @@ impl LeaseState {
     }
 }
 
-/// Rare fields of a lease. They are separate so that a plain lease stays small. Records and updates share them.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct LeaseExtra {
-    /// How the client can be reached: recorded if it was heard through relays (LQ-07) or accepts Reconfigure (SV-406).
-    pub relay: Option<RelayData>,
-    /// The client accepted Reconfigure and was given its key (SV-401). The key is derived when it is needed, and never
-    /// stored.
-    pub reconfigure: bool,
-    /// The client's name, and which DNS updates it was promised.
-    pub name: Option<Box<NameState>>,
-}
-
-impl LeaseExtra {
-    /// A copy without the reconfigure key, for a lease that moves to another logical server. The client has no key of
-    /// the new server.
-    #[must_use]
-    pub fn without_key(&self) -> Self {
-        Self { reconfigure: false, ..self.clone() }
-    }
-}
-
-/// How a client can be reached.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RelayData {
-    /// The peer-address of the innermost Relay-forward. If the client was heard directly, its own address.
-    pub peer_address: Ipv6Addr,
-    /// The chain of Relay-forwards without the client's message. Empty if the client was heard directly on its link.
-    pub relay_chain: Box<[u8]>,
-    /// The address and UDP port to which answers for the outermost relay go. None without relays, or if they were not
-    /// recorded.
-    pub relay_source: Option<(Ipv6Addr, u16)>,
-}
-
 /// One record of the lease store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lease {
@@ -150,7 +118,7 @@ pub struct Lease {
     /// cannot have extended the lease (R2). 0: any session may know of it, as with adopted leases (R7).
     pub born: LogIndex,
     /// Rare fields.
-    pub extra: Option<Arc<LeaseExtra>>,
+    pub extra: Option<LeaseExtra>,
 }
 
 /// If a client is heard this long after it got the lease, it has come back for it. Why a minute: a Request that is
@@ -211,8 +179,8 @@ pub struct LeaseUpdate {
     /// changes.
     pub base_version: LogIndex,
     /// Rare fields.
-    pub extra: Option<Arc<LeaseExtra>>,
+    pub extra: Option<LeaseExtra>,
 }
 
 // Millions of these are in memory, so a new field has a price: docs/operations/sizing.md.
-const _: () = assert!(size_of::<Lease>() <= 144 && size_of::<LeaseExtra>() <= 80);
+const _: () = assert!(size_of::<Lease>() <= 144);

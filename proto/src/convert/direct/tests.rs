@@ -1,0 +1,92 @@
+//! Prost is the judge of what is written and read directly.
+
+use super::*;
+use crate::words::Prefix;
+use proptest::collection::vec;
+use proptest::option;
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
+use proptest::test_runner::RngSeed;
+
+/// Numbers of every length, and often 0.
+fn number() -> impl Strategy<Value = u64> {
+    (any::<u64>(), 0..80u32).prop_map(|(bits, shift)| bits.checked_shr(shift).unwrap_or(0))
+}
+
+fn short() -> impl Strategy<Value = u32> {
+    number().prop_map(|number| u32::try_from(number).unwrap_or(u32::MAX))
+}
+
+prop_compose! {
+    fn relay()(
+        peer in 0..2u8,
+        chain_len in prop_oneof![0..140usize, select(&[0, 2048, 20_000])],
+        source in option::of((any::<[u8; 16]>(), select(&[0, 547, 65_535]))),
+    ) -> v1::RelayData {
+        let (source_address, source_port) = source.map(|(address, port)| (address.to_vec(), port)).unwrap_or_default();
+        v1::RelayData { peer_address: vec![peer; 16], relay_chain: vec![1; chain_len], source_address, source_port }
+    }
+}
+
+prop_compose! {
+    // Every field is named, so that a new one does not compile until it is here.
+    fn messages()(
+        long in vec(number(), 8), short in vec(short(), 5), bits: u128, len in 0..=128u32,
+        duid in vec(any::<u8>(), 3..=130), (ia, state, kind) in (1..=2, 1..=8, 1..=4),
+        relay in option::of(relay()), reconfigure: bool, name in option::of((select(&[0, 9, 253]), 0..2u32)),
+    ) -> (v1::Lease, v1::LeaseUpdate) {
+        let prefix = Some(Prefix::containing(bits, len).unwrap().into());
+        let binding = Some(v1::BindingKey { link: short[0], duid, kind: ia, iaid: short[1] });
+        let name = name.map(|(len, flags)| v1::NameState { fqdn: "n".repeat(len), flags, dns_state: flags });
+        let (pool, preferred_lifetime_secs, valid_lifetime_secs) = (short[2], short[3], short[4]);
+        let lease = v1::Lease {
+            prefix, pool, binding, state, preferred_lifetime_secs, valid_lifetime_secs, relay, reconfigure, name,
+            state_since_ms: long[0], valid_until_ms: long[1], acked_until_ms: long[2], client_last_contact_ms: long[3],
+            epoch: long[4], version: long[5], others_version: long[6], born: long[7],
+        };
+        let v1::Lease { prefix, binding, relay, name, .. } = lease.clone();
+        let update = v1::LeaseUpdate {
+            kind, prefix, pool, binding, preferred_lifetime_secs, valid_lifetime_secs, relay, reconfigure, name,
+            valid_until_ms: long[0], ack_until_ms: long[1], client_last_contact_ms: long[2], base_version: long[3],
+        };
+        (lease, update)
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 2000, rng_seed: RngSeed::Fixed(18), ..ProptestConfig::default() })]
+
+    #[test]
+    fn the_octets_are_those_of_prost((raw_lease, raw_update) in messages()) {
+        let (lease, octets) = (Lease::try_from(&raw_lease).unwrap(), raw_lease.encode_to_vec());
+        prop_assert_eq!(&lease.encode_to_vec(), &octets);
+        prop_assert_eq!(Lease::read(&octets), Some(lease));
+        let (update, octets) = (LeaseUpdate::try_from(&raw_update).unwrap(), raw_update.encode_to_vec());
+        prop_assert_eq!(encode_each(&[update.clone(), update.clone()], LeaseUpdate::encode), vec![octets.clone(); 2]);
+        prop_assert_eq!(LeaseUpdate::read(&octets), Some(update));
+    }
+
+    #[test]
+    fn fo_110_other_octets_are_read_as_prost_reads_them(
+        (lease, update) in messages(),
+        places in vec(any::<(Index, u8)>(), 8),
+    ) {
+        let changed = |whole: Vec<u8>| {
+            // Each field twice; and field 1000 of a newer program.
+            let mut all = vec![whole.repeat(2), [&whole[..], &[0xc0, 0x3e, 7]].concat()];
+            for (place, octet) in &places {
+                let (before, after) = whole.split_at(place.index(whole.len()));
+                all.extend([before.to_vec(), [after, before].concat(), [before, &[*octet], &after[1..]].concat()]);
+            }
+            all
+        };
+        for octets in changed(lease.encode_to_vec()) {
+            let judged = generated::<v1::Lease>(&octets, "lease").and_then(|raw| Lease::try_from(&raw));
+            prop_assert_eq!(Lease::decode(&octets), judged);
+        }
+        for octets in changed(update.encode_to_vec()) {
+            let judged = generated::<v1::LeaseUpdate>(&octets, "update").and_then(|raw| LeaseUpdate::try_from(&raw));
+            prop_assert_eq!(LeaseUpdate::decode(&octets), judged);
+        }
+    }
+}
