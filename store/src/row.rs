@@ -24,7 +24,7 @@ pub struct Rows {
 }
 
 impl Rows {
-    /// Makes room for so many rows of about this length.
+    /// Makes room for `rows` more rows of about `len` octets each.
     pub(crate) fn reserve(&mut self, rows: usize, len: usize) {
         self.octets.reserve(rows * len);
         self.lengths.reserve(rows);

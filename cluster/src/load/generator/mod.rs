@@ -166,7 +166,7 @@ impl Generator {
 
     /// Sets a client's timer in place of the one before.
     fn schedule(&mut self, number: ClientNumber, at: LocalTime) {
-        // Nobody renews after the run, and so many timers would slow the generator.
+        // Nobody renews after the run, and a timer for each client would slow the generator.
         let is_needless = matches!(self.stage, Stage::Running { until } if at > until)
             && self.clients[number as usize].phase() == Phase::Bound;
         let at = if is_needless { LocalTime::NEVER } else { at };
