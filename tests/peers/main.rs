@@ -9,6 +9,7 @@ mod contestant;
 mod cores;
 mod figures;
 mod generator;
+mod goals;
 mod kea;
 mod rates;
 mod scale;

@@ -12,6 +12,7 @@ pub(crate) fn all(figures: &Figures) -> String {
         of_cores(figures),
         of_scale(figures),
         ratios(figures),
+        table(&["figure", "goal", "measured", "verdict"], crate::goals::rows(figures)),
     ];
     tables.into_iter().flatten().collect::<Vec<_>>().join("\n")
 }

@@ -1,0 +1,52 @@
+//! What Leasehold aims at, beside what was measured. docs/costs.md says what stands in the way of each goal.
+
+use crate::contestant::Contestant::{
+    self, Canned, Kea, KeaPair, KeaPostgresql, Leasehold, LeaseholdCommitWait, LeaseholdPair,
+};
+use crate::figures::Figures;
+use crate::tables::number;
+use Goal::{AtLeast, AtMost};
+
+enum Goal {
+    AtLeast(f64),
+    AtMost(f64),
+}
+
+/// For each figure that was measured: its name, the goal, its median, and whether that meets the goal.
+pub(crate) fn rows(figures: &Figures) -> impl Iterator<Item = Vec<String>> {
+    let of = |who: Contestant, figure| figures.median(who.name(), figure);
+    let own = |figure| of(Leasehold, figure);
+    let ratio = |one: Option<f64>, other: Option<f64>| Some(one? / other?);
+    let new_leases =
+        |ours, theirs| ratio(of(ours, "exchanges.per_second"), of(theirs, "exchanges.per_second"));
+    let for_a_million = |figure| ratio(own(figure), own("scale.leases").map(|leases| leases / 1e6));
+
+    let renewals = ratio(own("renewals.per_second"), of(Kea, "renewals.per_second"));
+    let frontend = own("exchanges.frontends_cpu_us").zip(of(Canned, "exchanges.cpu_us"));
+    let slowest = ratio(own("light.p99_ms"), of(Kea, "light.p50_ms"));
+    let growth = ratio(own("many.cpu_us"), own("few.cpu_us"));
+    let goals = [
+        ("new leases, × Kea", AtLeast(5.0), new_leases(Leasehold, Kea)),
+        ("renewals, × Kea", AtLeast(6.0), renewals),
+        ("two frontends, × Kea in hot standby", AtLeast(15.0), new_leases(LeaseholdPair, KeaPair)),
+        ("commit_wait, × Kea with PostgreSQL", AtLeast(15.0), new_leases(LeaseholdCommitWait, KeaPostgresql)),
+        ("frontend's CPU above canned answers, µs", AtMost(4.0), frontend.map(|(own, canned)| own - canned)),
+        ("three store nodes' CPU, µs", AtMost(15.0), own("exchanges.stores_cpu_us")),
+        ("p99 at half of Kea's rate, × Kea's p50 at that rate", AtMost(1.0), slowest),
+        ("octets for a further lease, frontend", AtMost(200.0), own("scale.frontend_octets_a_further_lease")),
+        ("octets for a further lease, store node", AtMost(300.0), own("scale.store_octets_a_further_lease")),
+        ("updates committed in a second", AtLeast(150_000.0), own("scale.committed_per_second")),
+        ("CPU in the full cluster, × that in the empty one", AtMost(1.33), growth),
+        ("a fresh frontend's first lease, s", AtMost(0.5), own("scale.fresh_frontend_first_lease_s")),
+        ("restart of all, s for a million leases", AtMost(3.0), for_a_million("scale.restart_first_lease_s")),
+        ("a frontend's load, s for a million", AtMost(3.0), for_a_million("scale.fresh_frontend_loaded_s")),
+    ];
+    goals.into_iter().filter_map(|(what, goal, measured)| {
+        let (sign, bound, is_met) = match goal {
+            AtLeast(bound) => ("≥", bound, measured? >= bound),
+            AtMost(bound) => ("≤", bound, measured? <= bound),
+        };
+        let verdict = if is_met { "met" } else { "missed" };
+        Some(vec![what.into(), format!("{sign} {}", number(Some(bound))), number(measured), verdict.into()])
+    })
+}
