@@ -132,7 +132,9 @@ impl Generator<'_> {
     /// Offers this many new clients a second by `perfdhcp`, and returns how many a second got a lease.
     pub(crate) fn perfdhcp(&self, per_second: f64, seconds: u32) -> Result<f64> {
         let (relay, server) = (self.lab.relay_link_address(), self.lab.near_address(Side::A));
-        let line = format!("-6 -A 1 -l {relay} -R 100000000 -r {per_second:.0} -p {seconds} {server}");
+        // Its second thread would take a core from the server.
+        let line =
+            format!("-6 -g single -A 1 -l {relay} -R 100000000 -r {per_second:.0} -p {seconds} {server}");
         let mut words = debian::program("perfdhcp")?.words();
         words.extend(line.split(' ').map(OsString::from));
         let mut process = self.lab.spawn(Node::Relay, &words)?;

@@ -51,8 +51,8 @@ fn start(lab: &Lab, side: Side, database: Option<Value>, hooks: &Value) -> Resul
     fs::create_dir(folder)?;
     let memfile = json!({ "type": "memfile", "name": folder.join("leases.csv"), "lfc-interval": 0 });
     let logger = |name: &str, severity: &str| json!({ "name": name, "severity": severity, "output_options": [{ "output": "stdout" }] });
-    // A thread waits for each commit of the database, and only commits that wait together are synced together.
-    let threads = if database.is_some() { 16 } else { 0 };
+    // Of the numbers that were tried, this suits Kea best: docs/figures.md#throughput.
+    let threads = 2 * std::thread::available_parallelism()?.get();
     let file = json!({ "Dhcp6": {
         "interfaces-config": { "interfaces": [format!("eth0/{}", lab.near_address(side))] },
         "data-directory": folder,
