@@ -117,7 +117,8 @@ pub struct NodeConfig {
     pub timing: Timing,
     /// A snapshot is made each time that this many entries were applied.
     pub snapshot_every_entries: u64,
-    /// How many entries before the last snapshot are kept, for followers that are a little behind.
+    /// How many entries before the last snapshot are kept, for followers that are behind. Under a steady load each
+    /// renewal is an entry, and they must outlast the restart of a node with millions of leases.
     pub keep_entries: u64,
     /// If entries are large, fewer are kept: those of this many bytes. The log is purged at twice as many.
     pub keep_bytes: usize,
@@ -137,7 +138,7 @@ impl NodeConfig {
             on_damage: OnDamage::default(),
             timing: Timing::default(),
             snapshot_every_entries: 10_000,
-            keep_entries: 5_000,
+            keep_entries: 200_000,
             keep_bytes: 64 << 20,
             limits: DiskLimits::default(),
         }

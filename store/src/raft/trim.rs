@@ -40,6 +40,7 @@ impl Lengths {
 /// Runs until the node stops. A snapshot may be put off while another node fetches one.
 pub(super) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
     let trigger = inner.raft.trigger();
+    let mut asked = None;
     // The calls fail only when Raft has stopped, which is told elsewhere.
     loop {
         tokio::time::sleep(PAUSE).await;
@@ -48,8 +49,34 @@ pub(super) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
             let _ = trigger.snapshot().await;
         }
         let by_count = now.snapshot.and_then(|index| index.checked_sub(inner.config.keep_entries));
-        if let Some(upto) = by_size.min(now.snapshot).max(by_count).filter(|upto| now.purged < Some(*upto)) {
+        if let Some(upto) = next_purge(by_size.min(now.snapshot).max(by_count), asked, now.purged) {
+            asked = Some(upto);
             let _ = trigger.purge_log(upto).await;
         }
+    }
+}
+
+/// A leader purges nothing until every stream to a follower has passed the index that was asked for last. So that index
+/// stays until it is purged: a slow follower would never reach one that moves on.
+fn next_purge(wanted: Option<u64>, asked: Option<u64>, purged: Option<u64>) -> Option<u64> {
+    [asked, wanted].into_iter().find(|upto| purged < *upto).flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_follower_that_stays_far_behind_does_not_keep_the_whole_log() {
+        let (mut asked, mut purged) = (None, None);
+        for last in 50..1000 {
+            let (wanted, follower) = (last - 10, last - 50);
+            asked = next_purge(Some(wanted), asked, purged).or(asked);
+            if asked <= Some(follower) {
+                purged = asked;
+            }
+            assert!(last - purged.unwrap_or(0) <= 100, "at {last}, {purged:?} are purged");
+        }
+        assert_eq!(next_purge(purged, purged, purged), None);
     }
 }

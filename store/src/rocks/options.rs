@@ -43,7 +43,7 @@ pub(crate) fn database(buffer_bytes: usize, cache: &Cache, recycled_logs: usize)
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     options.set_recycle_log_file_num(recycled_logs);
     options.set_atomic_flush(true);
-    // One thread writes, and the buffer of `written_only` allows no more.
+    // One thread writes.
     options.set_allow_concurrent_memtable_write(false);
     options.set_db_write_buffer_size(buffer_bytes);
     options.set_max_total_wal_size(u64::try_from(buffer_bytes).unwrap_or(u64::MAX).saturating_mul(2));

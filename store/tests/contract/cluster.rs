@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use crate::counter::{OF_A_LATER_RELEASE, payload};
 use crate::support::{Cluster, config, start, until};
-use leasehold_store::raft::{NodeRole, OnDamage, ProposeError};
+use leasehold_store::raft::{NodeConfig, NodeRole, OnDamage, ProposeError};
 use leasehold_store::rocks::{DiskLimits, LogBatch, LogDb};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -118,6 +118,32 @@ async fn a_node_that_lags_behind_the_purged_log_gets_a_snapshot() {
     cluster.launch(&lagging).await;
     assert!(cluster.nodes[&lagging].holder.lock().unwrap().restored > 500);
     cluster.converged(1_000).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_node_that_missed_a_minute_of_renewals_needs_no_snapshot() {
+    const MISSED: u64 = 24_000;
+    let mut cluster = Cluster::start(&["a", "b", "c"]).await;
+    let NodeConfig { snapshot_every_entries, keep_entries, .. } =
+        NodeConfig::new("", "", Vec::new(), "".into());
+    for name in ["a", "b", "c"] {
+        cluster.halt(name).await;
+        cluster.launch_as(NodeConfig { snapshot_every_entries, keep_entries, ..cluster.config(name) }).await;
+    }
+    let lagging = cluster.follower(&cluster.leader().await);
+    cluster.halt(&lagging).await;
+    // A busy machine may depose the leader, so some proposals may fail.
+    for _ in 0..MISSED / 100 {
+        let leader = &cluster.nodes[&cluster.leader().await];
+        futures::future::join_all((0..200).map(|n| leader.node.propose(payload(n)))).await;
+        if leader.total() >= MISSED {
+            break;
+        }
+    }
+    cluster.launch(&lagging).await;
+    cluster.nodes[&lagging].until("it has caught up", |node| node.total() >= MISSED).await;
+    assert_eq!(cluster.nodes[&lagging].holder.lock().unwrap().restores, 1, "only at its start");
     cluster.stop().await;
 }
 
