@@ -132,12 +132,6 @@ impl LeaseExtra {
     }
 }
 
-impl Default for LeaseExtra {
-    fn default() -> Self {
-        Self::new(None, false, None)
-    }
-}
-
 impl PartialEq for LeaseExtra {
     #[inline]
     fn eq(&self, other: &Self) -> bool {

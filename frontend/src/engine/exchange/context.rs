@@ -105,14 +105,12 @@ impl<'a> Context<'a, '_> {
         let was_noted = self.link.reconfigure && known.is_some_and(|extra| extra.reconfigure());
         let gives_no_key = matches!(self.message.kind, MessageKind::Renew | MessageKind::Rebind);
         let noted = if gives_no_key { was_noted } else { self.reconfigure.gives_key() };
-        if self.has_extra(noted)
-            && known.is_some_and(|known| reach::is_same(known, self.relay, self.source, noted))
-        {
-            return known.cloned();
+        let Some(known) = known.filter(|known| known.relay().is_some()) else { return self.extra_if(noted) };
+        if reach::is_same(known, self.relay, self.source, noted) {
+            return Some(known.clone());
         }
-        // A direct client without Reconfigure has no rare fields. If the record has the Reconfigure note, empty fields
-        // are needed to clear it.
-        self.extra_if(noted).or_else(|| was_noted.then(LeaseExtra::default))
+        // The store takes empty fields for "unchanged". So the client's own address replaces old relays or an old note.
+        self.extra_if(noted).or_else(|| Some(reach::extra_of(None, self.source, false)))
     }
 
     fn has_extra(&self, noted: bool) -> bool {

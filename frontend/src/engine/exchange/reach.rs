@@ -13,8 +13,8 @@ const CHAIN_LEN_MAX: usize = 2048;
 type Octets = smallvec::SmallVec<[u8; CHAIN_LEN_MAX]>;
 
 /// The rare fields of a lease whose client was heard through these relays, or directly. A direct client has them only
-/// for Reconfigure, or as the next hop of its prefixes. They cost one allocation. `source`: where the datagram
-/// came from. `reconfigure`: the client accepts Reconfigure and has its key.
+/// for Reconfigure, as the next hop of its prefixes, or to replace older ones. They cost one allocation. `source`: where
+/// the datagram came from. `reconfigure`: the client accepts Reconfigure and has its key.
 pub(super) fn extra_of(
     relay: Option<&RelayChain<'_>>,
     source: (Ipv6Addr, u16),

@@ -301,6 +301,28 @@ fn sv_406_what_is_needed_to_reach_a_client_is_recorded_with_its_lease_and_no_mor
 }
 
 #[test]
+fn sv_401_lq_07_the_store_hears_that_a_client_has_no_key_or_no_relay_any_more() {
+    for was_relayed in [true, false] {
+        let mut lab = lab();
+        if was_relayed {
+            lab.send_relayed(&relayed("2001:db8:1::1", &[], Msg::request().na(1, &[])))
+                .expect("a Relay-reply");
+        } else {
+            bound(&mut lab);
+        }
+        pass(&mut lab, 3000);
+        lab.to_store.clear();
+        lab.send(Msg::request().xid([9, 9, 9]).na(1, &[])).expect("a Reply");
+        let told = lab.to_store.iter().find_map(|message| match message {
+            ToStore::Batch(batch) => batch.updates.first()?.extra.clone(),
+            _ => None,
+        });
+        // Empty fields would not reach the store.
+        assert_eq!(told, direct().map(|extra| extra.without_key()), "was relayed: {was_relayed}");
+    }
+}
+
+#[test]
 fn sv_407_it_is_sent_eight_times_at_growing_distances_and_given_up() {
     let mut lab = lab();
     bound(&mut lab);
