@@ -6,7 +6,7 @@
 use hashbrown::HashTable;
 
 /// Why 256: with ten million values, a table moves 40,000 entries when it grows, in well under a millisecond.
-const TABLES: usize = 256;
+pub(super) const TABLES: usize = 256;
 
 #[derive(Clone, Copy)]
 struct Entry {

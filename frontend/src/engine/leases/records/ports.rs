@@ -9,6 +9,7 @@
 
 use super::counts::LeaseCounts;
 use super::hash::HashKey;
+use super::index::TABLES;
 use crate::codec::{RelayChain, RelayLevel};
 use crate::engine::leases::LimitCorrection;
 use hashbrown::HashTable;
@@ -60,12 +61,18 @@ pub(super) struct Ports {
     kinds: PortKinds,
     /// Records below this number are counted; `None` if all are.
     counted_to: Option<u32>,
-    table: HashTable<Port>,
+    /// Many small tables, as in [`super::index`]. Empty until the first port.
+    tables: Vec<HashTable<Port>>,
+}
+
+/// A table takes the lowest and the highest bits of a name.
+fn table_of(name: u64) -> usize {
+    name.to_le_bytes()[5].into()
 }
 
 impl Ports {
     pub(super) fn new(key: HashKey) -> Self {
-        Self { key, kinds: PortKinds::default(), counted_to: None, table: HashTable::new() }
+        Self { key, kinds: PortKinds::default(), counted_to: None, tables: Vec::new() }
     }
 
     pub(super) fn kinds(&self) -> PortKinds {
@@ -76,7 +83,7 @@ impl Ports {
     pub(super) fn begin(&mut self, kinds: PortKinds, end: u32) {
         if kinds != self.kinds {
             self.kinds = kinds;
-            self.table = HashTable::new();
+            self.tables = Vec::new();
             self.counted_to = (kinds.any() && end > 0).then_some(0);
         }
     }
@@ -104,7 +111,8 @@ impl Ports {
     pub(super) fn change(&mut self, link: LinkId, relay: RelayData<'_>, change: impl Fn(&mut LeaseCounts)) {
         let names = self.names(link, relay);
         for name in [names.link_layer, names.interface_id, names.remote_id].into_iter().flatten() {
-            let entry = self.table.entry(name, |port| port.name == name, |port| port.name);
+            self.tables.resize_with(TABLES, HashTable::new);
+            let entry = self.tables[table_of(name)].entry(name, |port| port.name == name, |port| port.name);
             let mut entry = entry.or_insert_with(|| Port { name, leases: LeaseCounts::default() });
             change(&mut entry.get_mut().leases);
             if entry.get().leases == LeaseCounts::default() {
@@ -134,7 +142,9 @@ impl Ports {
     }
 
     fn leases(&self, name: u64) -> LeaseCounts {
-        self.table.find(name, |port| port.name == name).map(|port| port.leases).unwrap_or_default()
+        let port =
+            self.tables.get(table_of(name)).and_then(|table| table.find(name, |port| port.name == name));
+        port.map(|port| port.leases).unwrap_or_default()
     }
 
     fn names(&self, link: LinkId, relay: RelayData<'_>) -> PortNames {
