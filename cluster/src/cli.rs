@@ -74,7 +74,12 @@ enum Command {
 /// Reads the process's arguments and runs the command they name. Usage errors end the process with code 2.
 #[must_use]
 pub fn main() -> ExitCode {
-    let outcome = run(Cli::parse());
+    let cli = Cli::parse();
+    if matches!(cli.command, Command::Store(_) | Command::Frontend(_)) {
+        // Many kernels give huge pages unasked, which cost memory and give no speed. A refusal does no harm.
+        let _ = nix::sys::prctl::set_thp_disable(true);
+    }
+    let outcome = run(cli);
     commands::logging::end();
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

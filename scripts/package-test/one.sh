@@ -40,12 +40,17 @@ sandbox() {
     check "the store has no capability" on a "grep -x 'CapBnd:.0*' /proc/$(main_pid a leasehold-store)/status"
     check "the frontend has only CAP_NET_BIND_SERVICE" \
         on a "grep -x 'CapBnd:.0*400' /proc/$(main_pid a leasehold-frontend)/status"
+    if dpkg --compare-versions "$(uname -r)" ge 6.12 && grep -qs '^se.slice' /proc/self/sched; then
+        check "the packet thread has its short time slice" \
+            on a "grep -x 'se.slice *: *300000' /proc/$(main_pid a leasehold-frontend)/task/*/sched"
+    fi
     check "the frontend cannot read the store's key" cannot_read leasehold-frontend store/key.pem
     check "the store cannot read the frontend's key" cannot_read leasehold-store frontend/key.pem
     for service in store frontend; do
         for file in authority/ca.key admin/key.pem; do
             check "the $service cannot read $file" cannot_read "leasehold-$service" "$file"
         done
+        check "the $service gets no huge pages" on a "grep -x 'THP_enabled:.0' /proc/$(main_pid a leasehold-$service)/status"
         check "the $service's entries in the journal have fields" \
             on a "journalctl -u leasehold-$service -o json LEASEHOLD_EVENT=${service}_up | grep PRIORITY"
     done
