@@ -133,7 +133,8 @@ async fn a_node_that_missed_a_minute_of_renewals_needs_no_snapshot() {
     }
     let lagging = cluster.follower(&cluster.leader().await);
     cluster.halt(&lagging).await;
-    // A busy machine may depose the leader, so some proposals may fail.
+    // A busy machine may depose the leader, so some proposals may fail. These payloads are not in the order that
+    // a state's check expects: a snapshot would fail there already.
     for _ in 0..MISSED / 100 {
         let leader = &cluster.nodes[&cluster.leader().await];
         futures::future::join_all((0..200).map(|n| leader.node.propose(payload(n)))).await;
