@@ -17,11 +17,12 @@ pub(crate) fn rows(figures: &Figures) -> impl Iterator<Item = Vec<String>> {
     let of = |who: Contestant, figure| figures.median(who.name(), figure);
     let own = |figure| of(Leasehold, figure);
     let ratio = |one: Option<f64>, other: Option<f64>| Some(one? / other?);
-    let new_leases =
-        |ours, theirs| ratio(of(ours, "exchanges.per_second"), of(theirs, "exchanges.per_second"));
+    let new_leases = |ours: Contestant, theirs: Contestant| {
+        figures.ratio(ours.name(), theirs.name(), "exchanges.per_second")
+    };
     let for_a_million = |figure| ratio(own(figure), own("scale.leases").map(|leases| leases / 1e6));
 
-    let renewals = ratio(own("renewals.per_second"), of(Kea, "renewals.per_second"));
+    let renewals = figures.ratio(Leasehold.name(), Kea.name(), "renewals.per_second");
     let frontend = own("exchanges.frontends_cpu_us").zip(of(Canned, "exchanges.cpu_us"));
     let slowest = ratio(own("light.p99_ms"), of(Kea, "light.p50_ms"));
     let growth = ratio(own("many.cpu_us"), own("few.cpu_us"));
@@ -39,7 +40,7 @@ pub(crate) fn rows(figures: &Figures) -> impl Iterator<Item = Vec<String>> {
         ("CPU in the full cluster, × that in the empty one", AtMost(1.33), growth),
         ("a fresh frontend's first lease, s", AtMost(0.5), own("scale.fresh_frontend_first_lease_s")),
         ("restart of all, s for a million leases", AtMost(3.0), for_a_million("scale.restart_first_lease_s")),
-        ("a frontend's load, s for a million", AtMost(3.0), for_a_million("scale.fresh_frontend_loaded_s")),
+        ("a frontend loads a million leases, s", AtMost(3.0), for_a_million("scale.fresh_frontend_loaded_s")),
     ];
     goals.into_iter().filter_map(|(what, goal, measured)| {
         let (sign, bound, is_met) = match goal {
