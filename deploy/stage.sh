@@ -45,7 +45,7 @@ mkdir -p "$to"/share/{man/man1,bash-completion/completions,zsh/site-functions,fi
 "$program" completions fish >"$to/share/fish/vendor_completions.d/leasehold.fish"
 
 # The pages keep their places, so that their links hold.
-install -Dm644 -t "$doc" README.md ARCHITECTURE.md CHANGELOG.md LICENSE-*
+install -Dm644 -t "$doc" README.md ARCHITECTURE.md CONTRIBUTING.md CHANGELOG.md LICENSE-*
 for folder in docs deploy/prometheus deploy/grafana; do
     [ ! -d "$folder" ] || cp -r --parents --no-preserve=mode "$folder" "$doc"
 done

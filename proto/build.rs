@@ -12,6 +12,11 @@ const TYPE_BYTES: i32 = 12;
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=proto");
+    // Release builds must not be able to switch off safety rules: see src/sabotage.rs.
+    println!("cargo:rustc-check-cfg=cfg(sabotage)");
+    if std::env::var("PROFILE")? == "debug" {
+        println!("cargo:rustc-cfg=sabotage");
+    }
     let mut files: Vec<PathBuf> =
         fs::read_dir("proto/leasehold/v1")?.map(|entry| entry.map(|e| e.path())).collect::<Result<_, _>>()?;
     files.retain(|path| path.extension().is_some_and(|e| e == "proto"));

@@ -4,7 +4,7 @@
 # scrape. So rules take their last value of a minute, and group by job: `for` goes on counting, and no alert comes twice.
 # Such a rule needs a `for` of more than that minute, in which the former leader's last word still counts.
 #
-# Write spans of time in minutes: scripts/fire-alerts.sh shortens them.
+# Write spans of time in minutes: scripts/alerts/fire.sh shortens them.
 groups:
   - name: leasehold-service
     rules:

@@ -1,9 +1,8 @@
 //! Switches off single mechanisms of the rules, to check that the simulation finds what then goes wrong.
 //!
-//! This is possible only in a separate build (feature `sabotage`, which only the sabotage tests use). In every other
-//! build [`is_off`] is always `false` and costs nothing. Mechanisms are switched off for the current thread. Usually it
-//! is one. It is two if either of them prevents the same error. Each place in the code that calls [`is_off`] is one
-//! condition.
+//! This is possible only in debug builds, and only the simulation does it. In release builds [`is_off`] is always
+//! `false` and costs nothing. Mechanisms are switched off for the current thread: usually one, or two if either of them
+//! prevents the same error. Each place in the code that calls [`is_off`] is one condition.
 
 /// One mechanism of the rules R1 to R10 (docs/design.md, docs/design-hosts.md), by what it does while it is on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -69,7 +68,7 @@ pub enum Mechanism {
     OneClientOfPort,
 }
 
-#[cfg(feature = "sabotage")]
+#[cfg(sabotage)]
 mod switch {
     use super::Mechanism;
     use std::cell::Cell;
@@ -95,13 +94,22 @@ mod switch {
     }
 }
 
-#[cfg(feature = "sabotage")]
+#[cfg(sabotage)]
 pub use switch::{is_off, switch_off};
 
 /// Whether a mechanism is switched off: never, in this build.
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(sabotage))]
 #[inline]
 #[must_use]
 pub const fn is_off(_mechanism: Mechanism) -> bool {
     false
+}
+
+/// Leaves all mechanisms on.
+///
+/// # Panics
+/// When one is to be switched off.
+#[cfg(not(sabotage))]
+pub fn switch_off(mechanisms: &[Mechanism]) {
+    assert!(mechanisms.is_empty(), "a release build cannot switch mechanisms off");
 }

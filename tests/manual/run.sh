@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Runs the commands of the manual. scripts/check-manual.sh starts this as the first process of namespaces of its own.
+# Runs the commands of the manual. scripts/test/manual.sh starts this as the first process of namespaces of its own.
 # The scripts in pages/ run in their order, and each leaves the site serving for the next.
 set -euo pipefail
 shopt -s globstar
-[ $$ = 1 ] || { echo "run scripts/check-manual.sh instead" >&2 && exit 2; }
+[ $$ = 1 ] || { echo "run scripts/test/manual.sh instead" >&2 && exit 2; }
 program=$1
 export WORK=$2
 

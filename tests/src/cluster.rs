@@ -15,6 +15,9 @@ use leasehold_proto::words::Prefix;
 /// The relay's address on the clients' link.
 pub const LINK_ADDRESS: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 1, 0, 0, 0, 0, 1);
 
+/// How long tests wait for something that must happen. It leaves room for retransmissions on a busy machine.
+pub const TIMEOUT: Duration = Duration::from_secs(60);
+
 /// One link with addresses and prefixes, `fe-a` and `fe-b` as partners, hot standby.
 pub const NETWORK: &str = r#"
 [options]
@@ -60,7 +63,7 @@ pub fn binary() -> PathBuf {
     let folder =
         test.ancestors().skip(1).find(|folder| !folder.ends_with("deps")).expect("a file lies in a folder");
     let binary = folder.join("leasehold");
-    assert!(binary.is_file(), "{} is missing: run `make build`", binary.display());
+    assert!(binary.is_file(), "{} is missing: run `cargo test` without `--package`", binary.display());
     binary
 }
 
@@ -148,6 +151,7 @@ pub fn renewing(cluster: &LocalCluster, clients: u32, duration: Duration) -> Pla
         in_flight: None,
         rate_per_sec: Some(f64::from(clients)),
         duration,
+        grace: TIMEOUT,
         seed: 1,
         ..Plan::relayed(servers(cluster), LINK_ADDRESS, clients)
     }
@@ -161,6 +165,7 @@ pub fn newcomers(cluster: &LocalCluster, per_second: u32, duration: Duration) ->
         in_flight: None,
         rate_per_sec: Some(f64::from(per_second)),
         duration,
+        grace: TIMEOUT,
         seed: 2,
         ..Plan::relayed(servers(cluster), LINK_ADDRESS, per_second.saturating_mul(seconds))
     }
@@ -194,7 +199,7 @@ pub fn expect_clean(what: &str, outcome: &Outcome) {
         report.longest_waits.new_lease_ms,
         report.longest_waits.renewal_ms
     );
-    assert!(report.passed, "{report}");
+    assert!(report.passed && report.leases_given > 0, "{report}");
     assert_eq!((report.leases_lost, report.leases_expired), (0, 0), "{report}");
     assert_eq!(report.clients_unanswered, 0, "{report}");
 }
@@ -209,10 +214,10 @@ pub fn pause(run: &Run, until_ms: u64) {
 /// Checks that every lease which a client holds is on record for that client, once the waiting updates have arrived.
 ///
 /// # Panics
-/// When this is not so within 20 s.
+/// When this is not so in time.
 pub fn expect_all_committed(cluster: &mut LocalCluster, outcomes: &[&Outcome]) {
     cluster
-        .wait_until("all promises in the store", Duration::from_secs(20), |cluster| {
+        .wait_until("all promises in the store", TIMEOUT, |cluster| {
             let active = active(cluster);
             let missing = outcomes
                 .iter()
@@ -224,23 +229,46 @@ pub fn expect_all_committed(cluster: &mut LocalCluster, outcomes: &[&Outcome]) {
         .expect("all promises in the store");
 }
 
-/// The shortest time that clients are at work in [`under_load`].
-const LOAD_MS: u64 = 12_000;
+/// Waits until a run has been given this many more leases.
+///
+/// # Panics
+/// When that does not happen in time.
+pub fn wait_for_leases(run: &Run, more: u64) {
+    wait_for_more("leases", more, || run.snapshot().leases_given);
+}
+
+/// Waits until this many more renewals of a run have been answered.
+///
+/// # Panics
+/// When that does not happen in time.
+pub fn wait_for_renewals(run: &Run, more: u64) {
+    wait_for_more("renewals", more, || run.snapshot().renewals_answered);
+}
+
+fn wait_for_more(what: &str, more: u64, count: impl Fn() -> u64) {
+    let goal = count() + more;
+    crate::netns::wait_until(what, TIMEOUT, || Ok((count() >= goal).then_some(())))
+        .expect("clients are served");
+}
+
 /// The longest time that clients are at work in [`under_load`].
 const LOAD_MAX: Duration = Duration::from_secs(600);
 
-/// Lets `event` happen 4 s after clients have started, some renewing and some new, and checks what all of them got.
+/// Lets `event` happen while clients are served, some renewing and some new, and checks what all of them got.
 ///
 /// # Panics
 /// When a client was not answered, a lease was lost, given twice or is not on record.
 pub fn under_load(cluster: &mut LocalCluster, what: &str, event: impl FnOnce(&mut LocalCluster, &Run)) {
     let regulars = Run::start(renewing(cluster, 300, LOAD_MAX)).expect("clients that renew");
     let arrivals = Run::start(newcomers(cluster, 50, LOAD_MAX)).expect("clients that come anew");
-    pause(&arrivals, 4000);
-    let before = active(cluster);
-    assert!(before.len() >= 600, "{} leases are committed after 4 s", before.len());
+    wait_for_renewals(&regulars, 300);
+    let before = cluster
+        .wait_until("600 committed leases", TIMEOUT, |cluster| {
+            Ok(Some(active(cluster)).filter(|all| all.len() >= 600))
+        })
+        .expect("leases before the event");
     event(cluster, &arrivals);
-    pause(&arrivals, LOAD_MS);
+    wait_for_renewals(&regulars, 900);
     assert!(!arrivals.is_finished(), "{what} took longer than {} s", LOAD_MAX.as_secs());
     regulars.finish_early();
     arrivals.finish_early();

@@ -1,28 +1,31 @@
 //! Earlier releases: their program, and whether this one still says all that they said.
 
 use std::collections::BTreeSet;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 
-/// The program of the first release. The first test that asks builds it, which takes some minutes. Where that is not
-/// possible, the test is reported as skipped, as by `netns::in_lab`.
+/// A release that a cluster can be upgraded from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Release {
+    /// The first one, with format 2.
+    First,
+    /// The latest one.
+    Latest,
+}
+
+/// The binary of a release. The first test that asks builds it, which takes some minutes.
 ///
 /// # Panics
-/// When the script that builds it cannot be run.
+/// When it cannot be built, for example in a shallow clone.
 #[must_use]
-pub fn program(test: &str) -> Option<PathBuf> {
-    // Tests run in the folder of their package.
-    let mut script = Command::new("../scripts/released-program.sh");
-    let built = script.stdin(Stdio::null()).stderr(Stdio::inherit()).output().expect("the script runs");
-    let said = String::from_utf8_lossy(&built.stdout).trim().to_owned();
-    if built.status.success() {
-        return Some(said.into());
-    }
-    let _ = writeln!(std::io::stderr(), "skipped: {test} {said}");
-    None
+pub fn program(release: Release) -> PathBuf {
+    // Tests run in the directory of their package.
+    let mut script = Command::new("../scripts/test/released-binary.sh");
+    let built = script.arg(format!("{release:?}").to_lowercase()).output().expect("the script runs");
+    assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+    String::from_utf8_lossy(&built.stdout).trim().into()
 }
 
 /// Runs `leasehold admin` of a program, which answers in JSON.

@@ -4,7 +4,7 @@ use std::net::Ipv6Addr;
 
 use clap::{Args, Subcommand};
 use leasehold_proto::v1::{self, UpdateState};
-use leasehold_store::machine::NAMES_AT_ONCE;
+use leasehold_store_core::machine::NAMES_AT_ONCE;
 use serde::Serialize;
 
 use super::connect::StoreAccess;

@@ -1,4 +1,4 @@
-//! What `leasehold init` writes. That such a site serves is tested with processes, in `tests/tests/manual`.
+//! What `leasehold init` writes. That such a site serves is tested with processes, in `tests/manual`.
 
 use std::os::unix::fs::PermissionsExt;
 

@@ -2,7 +2,9 @@
 
 use std::fmt::Write as _;
 use std::net::{Ipv6Addr, SocketAddrV6, TcpListener, UdpSocket};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use leasehold_proto::identity::Role;
 use leasehold_proto::tls::TlsError;
@@ -68,12 +70,12 @@ impl Layout {
     /// When a file cannot be written, or there is no port or certificate.
     pub fn create(options: Options) -> Result<Self, LayoutError> {
         let stores = (1..=options.stores)
-            .map(|n| Ok((format!("store-{n}"), free_tcp_port()?)))
+            .map(|n| Ok((format!("store-{n}"), free_address()?)))
             .collect::<Result<_, LayoutError>>()?;
         let frontends = options
             .frontends
             .iter()
-            .map(|name| Ok((name.clone(), free_udp_port()?)))
+            .map(|name| Ok((name.clone(), free_address()?)))
             .collect::<Result<_, LayoutError>>()?;
         let layout = Self { options, stores, frontends };
         layout.write_certificates()?;
@@ -207,15 +209,27 @@ impl Layout {
     }
 }
 
-/// A port that was free just now. If another process takes it first, the node that needs it reports an error.
-fn free_tcp_port() -> Result<SocketAddrV6, LayoutError> {
-    let listener = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).map_err(LayoutError::Port)?;
-    let port = listener.local_addr().map_err(LayoutError::Port)?.port();
-    Ok(SocketAddrV6::new(Ipv6Addr::LOCALHOST, port, 0, 0))
-}
-
-fn free_udp_port() -> Result<SocketAddrV6, LayoutError> {
-    let socket = UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)).map_err(LayoutError::Port)?;
-    let port = socket.local_addr().map_err(LayoutError::Port)?.port();
-    Ok(SocketAddrV6::new(Ipv6Addr::LOCALHOST, port, 0, 0))
+/// An address on loopback whose TCP and UDP ports were free just now.
+///
+/// The port is below Linux's ephemeral range, so the kernel does not assign it to another socket while its node is
+/// stopped. Successive calls return different ports.
+///
+/// # Errors
+/// When no port can be bound.
+pub fn free_address() -> Result<SocketAddrV6, LayoutError> {
+    const PORTS: Range<u16> = 10_000..29_000;
+    static TRIED: AtomicUsize = AtomicUsize::new(0);
+    // Processes with neighbouring ids start far apart.
+    let start = (std::process::id() as usize % PORTS.len()) * 7919;
+    let mut last = std::io::ErrorKind::AddrInUse.into();
+    for _ in 0..1000 {
+        let offset = (start + TRIED.fetch_add(1, Ordering::Relaxed)) % PORTS.len();
+        let port = PORTS.start + u16::try_from(offset).unwrap_or(0);
+        let address = SocketAddrV6::new(Ipv6Addr::LOCALHOST, port, 0, 0);
+        match TcpListener::bind(address).and_then(|_| UdpSocket::bind(address)) {
+            Ok(_) => return Ok(address),
+            Err(error) => last = error,
+        }
+    }
+    Err(LayoutError::Port(last))
 }

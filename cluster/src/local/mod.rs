@@ -6,7 +6,7 @@
 mod asking;
 mod layout;
 
-pub use layout::{Layout, LayoutError, Options};
+pub use layout::{Layout, LayoutError, Options, free_address};
 
 use std::fs::File;
 use std::path::{Path, PathBuf};

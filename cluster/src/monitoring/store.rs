@@ -2,10 +2,10 @@
 
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::session::UpdateRefusal;
-use leasehold_store::hub::RelationshipState;
-use leasehold_store::machine::{Counters, NameCounts};
 use leasehold_store::raft::{NodeMetrics, NodeRole};
 use leasehold_store::service::{ClusterFigures, Running, StoreFigures};
+use leasehold_store_core::hub::RelationshipState;
+use leasehold_store_core::machine::{Counters, NameCounts};
 
 use super::{Sheet, Watched, write_common};
 

@@ -9,7 +9,7 @@ use leasehold_proto::network::Network;
 use leasehold_proto::options::Dictionary;
 use leasehold_proto::v1;
 use leasehold_proto::words::Prefix;
-use leasehold_store::machine::Machine;
+use leasehold_store_core::machine::Machine;
 
 use super::following::prefix_of;
 use crate::admin::hex;

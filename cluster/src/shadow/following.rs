@@ -5,7 +5,7 @@ use leasehold_frontend::codec::wire::status;
 use leasehold_frontend::codec::{ClientMessage, IaKind, IaLease, MessageKind};
 use leasehold_proto::v1;
 use leasehold_proto::words::Prefix;
-use leasehold_store::machine::Command;
+use leasehold_store_core::machine::Command;
 
 use super::twin::Twin;
 

@@ -10,8 +10,8 @@ use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::trace::{TraceFilter, TracedClient};
 use leasehold_proto::v1;
 use leasehold_proto::words::{FrontendId, LogIndex};
-use leasehold_store::hub::{ConnectionId, Hub, HubOutput, HubSettings};
-use leasehold_store::machine::{Command, CommandBatch, Found, HOSTS_AT_ONCE, Machine, Outcome};
+use leasehold_store_core::hub::{ConnectionId, Hub, HubOutput, HubSettings};
+use leasehold_store_core::machine::{Command, CommandBatch, Found, HOSTS_AT_ONCE, Machine, Outcome};
 
 const NAME: &str = "shadow";
 const CONNECTION: ConnectionId = ConnectionId(1);

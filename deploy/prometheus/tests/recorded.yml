@@ -1,4 +1,4 @@
-# Written by `scripts/fire-alerts.sh PROGRAM --record`: the series of a real run, and the alerts that fired in it.
+# Written by `scripts/alerts/fire.sh PROGRAM --record`: the series of a real run, and the alerts that fired in it.
 rule_files: [../alerts.yml]
 evaluation_interval: 15s
 tests:

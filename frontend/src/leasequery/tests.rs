@@ -1,4 +1,4 @@
-//! Queries that cannot be answered, and the seconds of an active one. `tests/tests/neighbours` asks real frontends.
+//! Queries that cannot be answered, and the seconds of an active one. `tests/tests/integration/system/neighbours` asks real frontends.
 
 use leasehold_proto::v1::{HeldLease, LeasePiece, Prefix};
 use proptest::prelude::*;

@@ -7,7 +7,7 @@ use leasehold_proto::v1::{self, ChangeKind};
 use leasehold_proto::words::{LogIndex, Prefix};
 
 use super::relay_path;
-use crate::machine::{Change, Held};
+use leasehold_store_core::machine::{Change, Held};
 
 /// One moment by both clocks.
 #[derive(Debug, Clone, Copy)]

@@ -14,9 +14,9 @@ use leasehold_proto::words::{
 
 use super::spans::span;
 use super::*;
-use crate::machine::{Change, Held};
 use crate::raft::SideRecord;
 use ChangeKind::{Expired, Leased, Released, Renewed};
+use leasehold_store_core::machine::{Change, Held};
 
 const HOUR: u64 = 3_600_000;
 /// 2026-03-01, 00:00 UTC: cluster time 0.

@@ -23,7 +23,7 @@ use super::snapshot::{self, Checkpoint, Filling, LoadError, Received, SnapshotDa
 use super::synced::Synced;
 use super::types::{Answer, CommittedLeaderId, EntryPayload, LogId, SnapshotMeta, StoredMembership, Types};
 use crate::rocks::{DataFolder, DiskError, DiskLimits};
-use crate::row::Rows;
+use leasehold_store_core::row::Rows;
 
 type OurSnapshot = Snapshot<CommittedLeaderId, u64, NodeAddress, SnapshotData>;
 

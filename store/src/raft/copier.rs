@@ -19,7 +19,7 @@ use super::log::Flushed;
 use super::replicated::SideRecord;
 use super::stop::Stop;
 use crate::rocks::{DiskError, StateDb};
-use crate::row::Rows;
+use leasehold_store_core::row::Rows;
 
 /// When this many bytes are pending, applying entries has to wait.
 const PENDING_BYTES: usize = 32 << 20;

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use super::config::NodeAddress;
 use super::log_check::LogDamage;
 use crate::rocks::DiskError;
-use crate::row::RowError;
+use leasehold_store_core::row::RowError;
 
 /// Why a node did not start.
 #[derive(Debug, thiserror::Error)]

@@ -4,7 +4,7 @@
 //! Inputs: committed payloads in log order. Outputs: for each, an outcome and the changed rows. Invariant: the same
 //! payloads in the same order give the same outcomes and rows on every node, in every run.
 
-use crate::row::{Row, RowError, Rows};
+use leasehold_store_core::row::{Row, RowError, Rows};
 use std::sync::Arc;
 
 /// The result of applying one entry.

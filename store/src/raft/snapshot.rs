@@ -15,7 +15,7 @@ use super::copier::mark_of;
 use super::replicated::Replicated;
 use super::types::SnapshotMeta;
 use crate::rocks::{DiskError, DiskLimits, StateDb};
-use crate::row::{Row, RowError};
+use leasehold_store_core::row::{Row, RowError};
 
 /// What openraft passes between the state machine and the network.
 pub(crate) enum SnapshotData {

@@ -30,7 +30,7 @@ use super::stretch::Stretch;
 use super::synced::Synced;
 use super::types::{CommittedLeaderId, Entry, EntryPayload, LogId, Types};
 use crate::rocks::{DataFolder, DiskLimits, LogDb, StateDb};
-use crate::row::{Row, RowError};
+use leasehold_store_core::row::{Row, RowError};
 
 struct Nothing;
 

@@ -314,12 +314,9 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root"]
     fn files_that_root_made_go_back_to_the_folders_owner() {
         const OWNER: u32 = 12_345;
-        if !Uid::effective().is_root() {
-            println!("skipped: only root can give files away");
-            return;
-        }
         let root = tempfile::tempdir().unwrap();
         let folder = DataFolder::open(root.path()).unwrap();
         fs::create_dir(folder.log()).unwrap();

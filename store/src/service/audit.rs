@@ -5,9 +5,9 @@
 
 use super::clock;
 use super::replica::{Replica, SharedReplica, lock};
-use crate::machine::{Command, FORMAT_VERSION};
 use leasehold_proto::identity::{Caller, PeerInfo, Role, require_role};
 use leasehold_proto::v1::AuditRecord;
+use leasehold_store_core::machine::{Command, FORMAT_VERSION};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tonic::codegen::http;

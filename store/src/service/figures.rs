@@ -12,9 +12,9 @@ use tokio::sync::watch;
 use super::admin::{view, warnings};
 use super::replica::{Replica, lock};
 use crate::history::{History, HistoryFigures};
-use crate::machine::{Counters, NameCounts, PoolView};
 use crate::raft::{DiskFigures, NodeMetrics, RaftNode};
 use crate::rocks::Space;
+use leasehold_store_core::machine::{Counters, NameCounts, PoolView};
 
 /// The time between two looks at certificate, disk and history.
 const LOOK_EACH: Duration = Duration::from_secs(1);

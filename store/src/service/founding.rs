@@ -6,9 +6,9 @@
 
 use super::export::{self, Export, ExportError};
 use super::replica::{Replica, SharedReplica, lock};
-use crate::machine::{Command, CommandBatch, Found, OldRows, Outcome, Restored};
 use crate::raft::RaftNode;
 use leasehold_proto::time::ClusterTime;
+use leasehold_store_core::machine::{Command, CommandBatch, Found, OldRows, Outcome, Restored};
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 

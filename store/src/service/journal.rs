@@ -2,9 +2,9 @@
 
 use super::clock;
 use super::replica::Replica;
-use crate::hub::JournalEvent;
-use crate::machine::{Command, EVENTS_MAX, FORMAT_VERSION};
 use leasehold_proto::v1;
+use leasehold_store_core::hub::JournalEvent;
+use leasehold_store_core::machine::{Command, EVENTS_MAX, FORMAT_VERSION};
 
 impl Replica {
     /// Notes an operator's act, or another event.

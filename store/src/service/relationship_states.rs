@@ -6,8 +6,8 @@
 
 use super::clock;
 use super::replica::Replica;
-use crate::hub::{PartnerStatus, RelationshipStates};
 use leasehold_proto::words::FrontendId;
+use leasehold_store_core::hub::{PartnerStatus, RelationshipStates};
 use std::collections::BTreeMap;
 
 impl Replica {

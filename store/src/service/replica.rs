@@ -13,18 +13,18 @@ use super::leases::{Moment, Recent};
 use super::outbound::{Outbound, Put};
 use super::traces::Callers;
 use crate::history::{AppliedChanges, Clocks, History};
-use crate::hub::{
-    ConnectionId, FullPools, Hub, HubOutput, HubSettings, LeaderClock, RelationshipStates, Token, TraceId,
-    TraceRefusal, Traced,
-};
-use crate::machine::{Command, CommandBatch, FORMAT_VERSION, Machine, Outcome, lease_of_row};
 use crate::raft::{self, Replicated, SideRecord};
-use crate::row::{Row, RowError};
 use leasehold_proto::session::{FromStore, ToStore};
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::trace::TracedClient;
 use leasehold_proto::v1;
 use leasehold_proto::words::{FrontendId, LogIndex, Prefix};
+use leasehold_store_core::hub::{
+    ConnectionId, FullPools, Hub, HubOutput, HubSettings, LeaderClock, RelationshipStates, Token, TraceId,
+    TraceRefusal, Traced,
+};
+use leasehold_store_core::machine::{Command, CommandBatch, FORMAT_VERSION, Machine, Outcome, lease_of_row};
+use leasehold_store_core::row::{Row, RowError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -9,8 +9,6 @@
 use super::outbound::{Outbound, QueueState, outbound};
 use super::replica::{SharedReplica, lock};
 use super::under_way::{StreamPlace, UnderWay};
-use crate::hub::ConnectionId;
-use crate::machine::SessionView;
 use crate::raft::NodeMetrics;
 use futures::{Stream, StreamExt};
 use leasehold_proto::identity::{Caller, PeerInfo, Role, require_role};
@@ -19,6 +17,8 @@ use leasehold_proto::v1;
 use leasehold_proto::v1::frontend_message::Body;
 use leasehold_proto::v1::frontend_session_server::FrontendSession;
 use leasehold_proto::words::FrontendId;
+use leasehold_store_core::hub::ConnectionId;
+use leasehold_store_core::machine::SessionView;
 use prost::Message;
 use std::pin::Pin;
 use std::sync::Arc;

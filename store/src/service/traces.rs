@@ -6,10 +6,10 @@
 //! node's loss of the leadership.
 
 use super::replica::{SharedReplica, lock};
-use crate::hub::{TraceId, Traced};
 use futures::stream::{self, Stream};
 use leasehold_proto::v1;
 use leasehold_proto::v1::trace_answer::Body;
+use leasehold_store_core::hub::{TraceId, Traced};
 use std::collections::BTreeMap;
 use tokio::sync::mpsc;
 use tokio::time::Instant;

@@ -1,11 +1,12 @@
 //! Changes a cluster's members as an administrator does.
 
+use crate::addresses::addresses;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use leasehold_store::raft::{Change, NodeAddress, NodeConfig, NodeRole, Timing, Unfinished};
 
-use crate::support::{Cluster, PATIENCE, addresses, until};
+use super::support::{Cluster, PATIENCE, until};
 
 impl Cluster {
     /// A cluster whose leader outlasts the stalls of a busy machine, so that it fails only where a test wants it to.

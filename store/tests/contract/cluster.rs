@@ -1,9 +1,10 @@
 //! The contract of the replicated store: three nodes in one process over loopback.
 
+use crate::addresses::addresses;
 use std::time::{Duration, Instant};
 
-use crate::counter::{OF_A_LATER_RELEASE, payload};
-use crate::support::{Cluster, config, start, until};
+use super::counter::{OF_A_LATER_RELEASE, payload};
+use super::support::{Cluster, config, start, until};
 use leasehold_store::raft::{NodeConfig, NodeRole, OnDamage, ProposeError};
 use leasehold_store::rocks::{DiskLimits, LogBatch, LogDb};
 
@@ -270,7 +271,7 @@ async fn two_of_three_without_their_disks_wait_and_are_not_taken_for_strangers()
 async fn a_name_in_use_and_a_wrong_cluster_are_refused_with_the_reason() {
     let cluster = Cluster::start(&["a", "b", "c"]).await;
     cluster.propose(0).await;
-    let spare = crate::support::addresses(&["x"])[0].address.clone();
+    let spare = addresses(&["x"])[0].address.clone();
 
     // A second `c`, elsewhere.
     let mut members = cluster.members.clone();

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use leasehold_store::raft::{AppliedEntry, Replicated};
-use leasehold_store::row::{Row, RowError};
+use leasehold_store_core::row::{Row, RowError};
 
-use crate::support::PATIENCE;
+use super::support::PATIENCE;
 
 const SLOTS: u64 = 50;
 

@@ -1,5 +1,6 @@
 //! The contract of one node's disk: restarts, crashes, damage, a full disk.
 
+use crate::addresses::addresses;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -7,8 +8,8 @@ use std::process::{Child, Command, Stdio};
 
 use futures::future::join_all;
 
-use crate::counter::payload;
-use crate::support::{Running, addresses, config, copy_folder, start, until};
+use super::counter::payload;
+use super::support::{Running, config, copy_folder, start, until};
 use leasehold_store::raft::{NodeAddress, ProposeError, StartError};
 use leasehold_store::rocks::{DiskLimits, LogBatch, LogDb};
 
@@ -144,42 +145,43 @@ async fn a_folder_of_another_node_is_refused() {
     assert!(error.contains("belongs to node `a` of cluster `berlin`"), "{error}");
 }
 
-/// The tests below run this as a process of its own. It proposes until it is killed or the node stops. It prints each
-/// number that is acknowledged, and the reason if the node stops.
-#[test]
-fn child() {
-    let Ok(data) = std::env::var(CHILD) else { return };
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    runtime.block_on(async {
-        let filler = std::env::var("LEASEHOLD_CONTRACT_FILLER").is_ok();
-        let mut config = config("a", &alone(), Path::new(&data));
-        if filler {
-            // Nothing is purged, so the log grows.
-            config.snapshot_every_entries = 1_000_000;
-        }
-        let running = start(config).await.unwrap();
-        leading(&running).await;
-        running.node.linearizable().await.unwrap();
-        let mut n = running.total();
-        // This ends when the parent kills the process, or when the disk is full.
-        loop {
-            let result = match filler {
-                true => running.node.propose(incompressible(n).into()).await,
-                false => running.node.propose(payload(n)).await,
-            };
-            match result {
-                Ok(total) => println!("acknowledged {total}"),
-                Err(error) => {
-                    let stopped = running.node.stopped();
-                    until("the reason", || stopped.borrow().is_some()).await;
-                    println!("stopped {}", stopped.borrow().clone().unwrap());
-                    println!("proposer was told {error}");
-                    return;
-                }
+/// The test that runs [`child`] instead of itself when [`CHILD`] is set.
+const CHILD_ENTRY: &str = "whatever_a_crash_leaves_of_the_state_copy";
+
+/// A node in a process of its own. It proposes until it is killed or the node stops. It prints each number that is
+/// acknowledged, and the reason if the node stops. When recovering, it only prints how much is there.
+async fn child(data: &str) {
+    let filler = std::env::var("LEASEHOLD_CONTRACT_FILLER").is_ok();
+    let mut config = config("a", &alone(), Path::new(data));
+    if filler {
+        // Nothing is purged, so the log grows.
+        config.snapshot_every_entries = 1_000_000;
+    }
+    let running = start(config).await.unwrap();
+    leading(&running).await;
+    running.node.linearizable().await.unwrap();
+    if std::env::var("LEASEHOLD_CONTRACT_RECOVER").is_ok() {
+        return println!("there are {}", running.total());
+    }
+    let mut n = running.total();
+    // This ends when the parent kills the process, or when the disk is full.
+    loop {
+        let result = match filler {
+            true => running.node.propose(incompressible(n).into()).await,
+            false => running.node.propose(payload(n)).await,
+        };
+        match result {
+            Ok(total) => println!("acknowledged {total}"),
+            Err(error) => {
+                let stopped = running.node.stopped();
+                until("the reason", || stopped.borrow().is_some()).await;
+                println!("stopped {}", stopped.borrow().clone().unwrap());
+                println!("proposer was told {error}");
+                return;
             }
-            n += 1;
         }
-    });
+        n += 1;
+    }
 }
 
 fn incompressible(n: u64) -> Vec<u8> {
@@ -196,7 +198,7 @@ fn incompressible(n: u64) -> Vec<u8> {
 
 fn child_command(data: &Path) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["disk::child", "--exact", "--nocapture", "--test-threads=1"]).env(CHILD, data);
+    command.args([CHILD_ENTRY, "--nocapture", "--test-threads=1"]).env(CHILD, data);
     command
 }
 
@@ -235,6 +237,9 @@ fn state_logs(data: &Path) -> Vec<PathBuf> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn whatever_a_crash_leaves_of_the_state_copy_is_one_prefix_and_the_log_has_the_rest() {
+    if let Ok(data) = std::env::var(CHILD) {
+        return child(&data).await;
+    }
     let data = tempfile::tempdir().unwrap();
     let mut seen = Vec::new();
     for round in 1..=3_u64 {
@@ -265,6 +270,7 @@ async fn whatever_a_crash_leaves_of_the_state_copy_is_one_prefix_and_the_log_has
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_full_disk_stops_the_node_with_a_message_and_loses_nothing_committed() {
     let folder = tempfile::tempdir().unwrap();
     let mount = folder.path().join("small");
@@ -274,26 +280,13 @@ fn a_full_disk_stops_the_node_with_a_message_and_loses_nothing_committed() {
     // it is made larger, and a second child goes on where the first one stopped.
     let script = format!(
         "mount -t tmpfs -o size=48m none '{mount}' || exit 77\n\
-         {CHILD}='{mount}/data' LEASEHOLD_CONTRACT_FILLER=1 '{exe}' disk::child --exact --nocapture --test-threads=1\n\
+         {CHILD}='{mount}/data' LEASEHOLD_CONTRACT_FILLER=1 '{exe}' {CHILD_ENTRY} --nocapture --test-threads=1\n\
          mount -o remount,size=400m '{mount}' || exit 78\n\
-         {CHILD}='{mount}/data' LEASEHOLD_CONTRACT_RECOVER=1 '{exe}' disk::recovered --exact --nocapture --test-threads=1\n",
+         {CHILD}='{mount}/data' LEASEHOLD_CONTRACT_RECOVER=1 '{exe}' {CHILD_ENTRY} --nocapture --test-threads=1\n",
         mount = mount.display(),
         exe = exe.display(),
     );
-    let run = |arguments: &[&str]| {
-        Command::new("unshare").args(arguments).args(["--", "sh", "-c", &script]).output()
-    };
-    let mut output = run(&["--mount"]);
-    if !matches!(&output, Ok(output) if output.status.success()) {
-        output = run(&["--mount", "--map-root-user"]);
-    }
-    let output = match output {
-        Ok(output) if output.status.code() != Some(77) && output.status.code() != Some(1) => output,
-        other => {
-            println!("skipped: no private mount namespace can be made here ({other:?})");
-            return;
-        }
-    };
+    let output = Command::new("unshare").args(["--mount", "--", "sh", "-c", &script]).output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();
     let number = |word: &str| -> Option<u64> {
@@ -307,19 +300,4 @@ fn a_full_disk_stops_the_node_with_a_message_and_loses_nothing_committed() {
     let recovered = number("there are ").unwrap_or_else(|| panic!("{text}{errors}"));
     println!("{acknowledged} acknowledged before, {recovered} there after");
     assert!(recovered >= acknowledged, "nothing acknowledged is lost");
-}
-
-/// The test above runs this. It prints how much is there after the disk was full.
-#[test]
-fn recovered() {
-    let (Ok(data), Ok(_)) = (std::env::var(CHILD), std::env::var("LEASEHOLD_CONTRACT_RECOVER")) else {
-        return;
-    };
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    runtime.block_on(async {
-        let running = start(config("a", &alone(), Path::new(&data))).await.unwrap();
-        leading(&running).await;
-        running.node.linearizable().await.unwrap();
-        println!("there are {}", running.total());
-    });
 }

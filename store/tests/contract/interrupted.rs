@@ -8,8 +8,8 @@ use leasehold_proto::v1::raft_client::RaftClient;
 use leasehold_store::raft::{Change, NodeRole, ProposeError, Unfinished};
 use tokio::task::JoinHandle;
 
-use crate::counter::payload;
-use crate::support::{Cluster, PATIENCE, Running, until};
+use super::counter::payload;
+use super::support::{Cluster, PATIENCE, Running, until};
 
 const AGAIN_AFTER: Duration = Duration::from_millis(10);
 

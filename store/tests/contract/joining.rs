@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use leasehold_store::raft::{Change, NodeRole, Unfinished};
 
-use crate::counter::BULK;
-use crate::support::{Cluster, Running, until};
+use super::counter::BULK;
+use super::support::{Cluster, Running, until};
 
 /// Together 3 MiB, which are 12 pieces of a snapshot.
 const ROWS: u8 = 48;

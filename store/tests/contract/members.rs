@@ -1,6 +1,7 @@
 //! Who votes: when a leader fails during a change of members, when the network is partly cut, and when a disk went back
 //! to an older copy.
 
+use crate::addresses::addresses;
 use std::fs;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -11,8 +12,8 @@ use leasehold_store::raft::{NodeMetrics, NodeRole, OnDamage, ReadError};
 use tonic::Code;
 use tonic::transport::Channel;
 
-use crate::counter::LOADING_MS;
-use crate::support::{Cluster, addresses, copy_folder, until};
+use super::counter::LOADING_MS;
+use super::support::{Cluster, copy_folder, until};
 
 fn voters(now: &NodeMetrics) -> usize {
     now.members.iter().filter(|member| member.voter).count()
@@ -109,7 +110,7 @@ async fn a_node_whose_disk_went_back_to_an_older_copy_ends_and_the_leader_leads_
     cluster.propose(80).await;
     // It does not start with that log, until it is told to come back as a new member.
     let mut config = cluster.config(&restored);
-    let error = crate::support::start(config.clone()).await.err().expect("it must not start").to_string();
+    let error = super::support::start(config.clone()).await.err().expect("it must not start").to_string();
     assert!(error.contains("an older copy"), "{error}");
     config.on_damage = OnDamage::Rejoin;
     cluster.launch_as(config).await;

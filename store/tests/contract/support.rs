@@ -1,5 +1,6 @@
 //! What the storage contract tests share: nodes that talk over loopback, and clusters of them.
 
+use crate::addresses::addresses;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -18,8 +19,8 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
-use crate::counter::{Counter, payload};
-use crate::ways::Ways;
+use super::counter::{Counter, payload};
+use super::ways::Ways;
 
 /// Nothing in these tests takes longer, however busy the machine is.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
@@ -92,20 +93,6 @@ pub(crate) async fn start_with(config: NodeConfig, connector: Connector) -> Resu
         Server::builder().add_service(service).serve_with_incoming(incoming).await.unwrap();
     });
     Ok(Running { node, holder, server })
-}
-
-/// Addresses on loopback that were free a moment ago.
-pub(crate) fn addresses(names: &[&str]) -> Vec<NodeAddress> {
-    let listeners: Vec<_> =
-        names.iter().map(|_| std::net::TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-    names
-        .iter()
-        .zip(&listeners)
-        .map(|(name, listener)| NodeAddress {
-            name: (*name).to_owned(),
-            address: listener.local_addr().unwrap().to_string(),
-        })
-        .collect()
 }
 
 /// A configuration with small limits, so that snapshots and purges happen within a test.

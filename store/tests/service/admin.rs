@@ -1,7 +1,7 @@
 //! What administrators see and change.
 
-use crate::cluster::{Cluster, leader_named_by, network, octets, until};
-use crate::frontend::Frontend;
+use super::cluster::{Cluster, leader_named_by, network, octets, until};
+use super::frontend::Frontend;
 use leasehold_proto::v1;
 use tonic::Code;
 

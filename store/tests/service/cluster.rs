@@ -1,6 +1,7 @@
 //! Store nodes in this process, and clients for administrators.
 
-use crate::authority::Authority;
+use super::authority::Authority;
+use crate::addresses::addresses;
 use leasehold_proto::identity::Role;
 use leasehold_proto::tls::{ExpectedServer, Security, SecurityConfig, channel};
 use leasehold_proto::v1;
@@ -11,7 +12,7 @@ use leasehold_store::service::{
     LEADER_METADATA, RestoreFrom, Running, StartError, StoreConfig, StoreProcess,
 };
 use std::collections::BTreeMap;
-use std::net::{Ipv6Addr, TcpListener};
+use std::net::Ipv6Addr;
 use std::time::Duration;
 use tempfile::TempDir;
 use tonic::transport::Channel;
@@ -28,19 +29,6 @@ pub(crate) struct Cluster {
     /// For nodes that are launched from now on.
     pub(crate) keeps_history: bool,
     pub(crate) running: BTreeMap<String, Running>,
-}
-
-/// Addresses on loopback that were free a moment ago.
-pub(crate) fn addresses(names: &[&str]) -> Vec<NodeAddress> {
-    let listeners: Vec<TcpListener> =
-        names.iter().map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-    let named = names.iter().zip(&listeners);
-    named
-        .map(|(name, listener)| NodeAddress {
-            name: (*name).to_owned(),
-            address: listener.local_addr().unwrap().to_string(),
-        })
-        .collect()
 }
 
 pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {

@@ -1,7 +1,7 @@
 //! A frontend for tests that has only a session. It promises what a test tells it to, sends again what is not
 //! acknowledged, and connects to whichever node leads.
 
-use crate::cluster::{Cluster, PATIENCE};
+use super::cluster::{Cluster, PATIENCE};
 use leasehold_proto::host::{HostEvent, Reservation};
 use leasehold_proto::identity::Role;
 use leasehold_proto::lease::{Lease, LeaseUpdate, UpdateKind};

@@ -1,7 +1,7 @@
 //! Hosts: what is refused, what waits, and fixed leases among the others.
 
-use crate::cluster::{Cluster, network};
-use crate::frontend::Frontend;
+use super::cluster::{Cluster, network};
+use super::frontend::Frontend;
 use leasehold_proto::lease::LeaseUpdate;
 use leasehold_proto::v1;
 use leasehold_proto::words::{PoolId, Prefix};

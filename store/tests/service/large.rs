@@ -1,7 +1,7 @@
 //! A configuration near its bound of 8 MiB, all the way: applied, shown, and sent to frontends.
 
-use crate::cluster::{Cluster, network};
-use crate::frontend::Frontend;
+use super::cluster::{Cluster, network};
+use super::frontend::Frontend;
 use leasehold_proto::v1;
 use prost::Message;
 

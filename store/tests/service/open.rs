@@ -1,7 +1,7 @@
 //! The warning about interfaces on which clients can act as relays, and a node's limit on open files.
 
-use crate::cluster::{Cluster, network};
-use crate::frontend::Frontend;
+use super::cluster::{Cluster, network};
+use super::frontend::Frontend;
 use leasehold_proto::session::{Heartbeat, InterfaceHealth, ToStore};
 use leasehold_proto::v1;
 use nix::sys::resource::{Resource, getrlimit};

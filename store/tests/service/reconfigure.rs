@@ -1,7 +1,7 @@
 //! Reconfigure, from the administrator's call to the frontends' streams.
 
-use crate::cluster::{Cluster, network};
-use crate::frontend::Frontend;
+use super::cluster::{Cluster, network};
+use super::frontend::Frontend;
 use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureWhom};
 use leasehold_proto::v1;
 use leasehold_proto::v1::reconfigure_request::Whom;

@@ -1,7 +1,7 @@
 //! A cluster whose quorum is lost for good, founded anew from the disk of the node that is left.
 
-use crate::cluster::{Cluster, network};
-use crate::frontend::{Connection, Frontend};
+use super::cluster::{Cluster, network};
+use super::frontend::{Connection, Frontend};
 use leasehold_proto::identity::Role;
 use leasehold_proto::session::{RangeRequest, RefusalReason};
 use leasehold_proto::v1;

@@ -1,7 +1,7 @@
 //! Registered addresses (RFC 9686): through the session's stream and load, listed, and kept through restarts.
 
-use crate::cluster::{Cluster, network};
-use crate::frontend::Frontend;
+use super::cluster::{Cluster, network};
+use super::frontend::Frontend;
 use leasehold_proto::registration::RegistrationUpdate;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::v1;

@@ -1,7 +1,7 @@
 //! Makes every call of every service with every role, and compares the result with the table in the docs.
 
-use crate::authority::Authority;
-use crate::cluster::{Cluster, network};
+use super::authority::Authority;
+use super::cluster::{Cluster, network};
 use leasehold_proto::identity::Role;
 use leasehold_proto::v1;
 use prost::Message;

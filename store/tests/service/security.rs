@@ -1,8 +1,9 @@
 //! Certificates, roles, and nodes that are refused.
 
-use crate::authority::Authority;
-use crate::cluster::{Cluster, PATIENCE, addresses, network};
-use crate::frontend::{Connection, Frontend};
+use super::authority::Authority;
+use super::cluster::{Cluster, PATIENCE, network};
+use super::frontend::{Connection, Frontend};
+use crate::addresses::addresses;
 use leasehold_proto::identity::Role;
 use leasehold_proto::session::RefusalReason;
 use leasehold_proto::tls::SecurityConfig;

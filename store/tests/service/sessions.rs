@@ -1,8 +1,8 @@
 //! Leases through the death of a leader.
 
-use crate::authority::Authority;
-use crate::cluster::{Cluster, network, until};
-use crate::frontend::{Connection, Frontend};
+use super::authority::Authority;
+use super::cluster::{Cluster, network, until};
+use super::frontend::{Connection, Frontend};
 use leasehold_proto::identity::Role;
 use leasehold_proto::session::{FromStore, PROTOCOL_VERSION, RefusalReason, ToStore};
 use leasehold_proto::v1;

@@ -1,7 +1,7 @@
 //! Relationships left to the store: the leader takes the steps by itself, one a second at most.
 
-use crate::cluster::{Cluster, PATIENCE, network};
-use crate::frontend::Frontend;
+use super::cluster::{Cluster, PATIENCE, network};
+use super::frontend::Frontend;
 use leasehold_proto::network::Network;
 use leasehold_proto::v1;
 use std::collections::BTreeSet;

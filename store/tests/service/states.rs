@@ -1,7 +1,7 @@
 //! What operators are told of frontends that fail, in the log and by `status`.
 
-use crate::cluster::{Cluster, network};
-use crate::frontend::Frontend;
+use super::cluster::{Cluster, network};
+use super::frontend::Frontend;
 use leasehold_proto::session::{Heartbeat, InterfaceHealth, ToStore};
 use leasehold_proto::v1;
 use std::time::Duration;

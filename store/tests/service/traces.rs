@@ -1,8 +1,8 @@
 //! `Admin.Trace` over the wire: from a caller to the frontends and back, and its end.
 
-use crate::authority::Authority;
-use crate::cluster::{Cluster, leader_named_by, network};
-use crate::frontend::Frontend;
+use super::authority::Authority;
+use super::cluster::{Cluster, leader_named_by, network};
+use super::frontend::Frontend;
 use leasehold_proto::identity::Role;
 use leasehold_proto::session::ToStore;
 use leasehold_proto::trace::TraceReport;

@@ -1,7 +1,7 @@
 //! The versions of the network that operators applied: who sees them, and that they outlive a leader.
 
-use crate::authority::Authority;
-use crate::cluster::{Cluster, network};
+use super::authority::Authority;
+use super::cluster::{Cluster, network};
 use leasehold_proto::identity::Role;
 use leasehold_proto::v1;
 use leasehold_proto::v1::admin_client::AdminClient;

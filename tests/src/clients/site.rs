@@ -111,7 +111,7 @@ pub struct ClientSite<'lab> {
     rows: Vec<Row>,
 }
 
-/// Runs a case in a lab of its own and stores its rows. Without network namespaces, the test is reported as skipped.
+/// Runs a case in a lab of its own and stores its rows.
 ///
 /// # Panics
 /// When a check fails, or the case cannot be run.

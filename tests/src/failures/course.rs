@@ -41,7 +41,7 @@ pub struct Failure {
 /// over.
 ///
 /// # Errors
-/// When a check fails or the test cannot be run. Without network namespaces, the test is reported as skipped.
+/// When a check fails or the test cannot be run.
 pub fn judge(
     failure: &Failure,
     setup: impl FnOnce(&crate::netns::Lab) -> Result<Setup>,

@@ -204,6 +204,7 @@ mod tests {
     use crate::netns::{Place, in_lab};
 
     #[test]
+    #[ignore = "needs root"]
     fn what_passes_between_two_others_is_seen_once() {
         in_lab("what_passes_between_two_others_is_seen_once", |lab| {
             let client = lab.add_client(Place::Direct)?;

@@ -359,6 +359,7 @@ mod tests {
     use crate::netns::in_lab;
 
     #[test]
+    #[ignore = "needs root"]
     fn a_lab_has_usable_addresses_at_once_and_leaves_nothing() {
         let mut traces = None;
         in_lab("a_lab_has_usable_addresses_at_once_and_leaves_nothing", |lab| {
@@ -374,10 +375,9 @@ mod tests {
             Ok(())
         })
         .unwrap();
-        if let Some((tag, folder)) = traces {
-            let tool = debian::tool("ip").unwrap();
-            assert!(!ip(&tool, &["netns", "list"]).unwrap().contains(&tag));
-            assert!(!folder.exists());
-        }
+        let (tag, folder) = traces.unwrap();
+        let tool = debian::tool("ip").unwrap();
+        assert!(!ip(&tool, &["netns", "list"]).unwrap().contains(&tag));
+        assert!(!folder.exists());
     }
 }

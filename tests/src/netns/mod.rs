@@ -4,7 +4,7 @@
 //! drivers for the clients `dhclient -6` ([`Dhclient`]), `dhcpcd` ([`Dhcpcd`]), `dibbler-client` ([`Dibbler`]), WIDE's
 //! `dhcp6c` ([`Wide`]) and `systemd-networkd` ([`Networkd`]); drivers for the relay `dhcrelay -6` ([`relay`]) and for
 //! arrangements of all relay programs ([`relays`]); and the [`scenario`]s, which any [`scenario::ServerUnderTest`] can
-//! run. Refuses to know: the Leasehold crates. It needs root; without it, [`in_lab`] reports the test as skipped.
+//! run. Refuses to know: the Leasehold crates. It needs root.
 //! Invariants: nothing of the host is touched, neither interfaces, addresses, firewall, `/etc`, `/run` nor `/var/lib`.
 //! Everything is removed when the [`Lab`] is dropped, after a panic too, and the next test run removes what killed
 //! runs have left. Every wait is for a condition and bounded.
@@ -43,7 +43,6 @@ pub use process::Proc;
 pub use wide::Wide;
 
 use std::fs;
-use std::io::Write as _;
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -53,18 +52,13 @@ use anyhow::{Context as _, Result, anyhow, bail};
 /// How often a condition is checked while a test waits for it.
 const POLL: Duration = Duration::from_millis(20);
 
-/// Runs a test body in a new [`Lab`]. Without network namespaces, the test is reported as skipped.
-///
-/// The line `skipped: <test> needs root` goes to standard error directly, so that the test harness does not capture it
-/// and a summary can count it.
+/// Runs a test body in a new [`Lab`].
 ///
 /// # Errors
-/// Those of the body, with the ends of all logs of the lab added.
+/// Without root. Otherwise those of the body, with the ends of all logs of the lab added.
 pub fn in_lab(test: &str, body: impl FnOnce(&Lab) -> Result<()>) -> Result<()> {
     if let Some(reason) = why_not_here() {
-        // If even this line cannot be written, the test just goes on.
-        let _ = writeln!(std::io::stderr(), "skipped: {test} {reason}");
-        return Ok(());
+        bail!("{test} {reason}");
     }
     let lab = Lab::build()?;
     // The cause comes first, since those who show a long output cut it.

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use leasehold_proto::v1::{self, HostChange};
-use leasehold_store::machine::HOSTS_AT_ONCE;
+use leasehold_store_core::machine::HOSTS_AT_ONCE;
 use prost::Message;
 use serde::Serialize;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use clap::Args;
 use leasehold_proto::words::Prefix;
 use leasehold_proto::{convert, v1};
-use leasehold_store::machine::HOSTS_AT_ONCE;
+use leasehold_store_core::machine::HOSTS_AT_ONCE;
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 

@@ -1,4 +1,4 @@
-//! Tables as people and spreadsheets save them, and the words for waits. `cluster/tests/admin_hosts.rs` has the commands.
+//! Tables as people and spreadsheets save them, and the words for waits. `cluster/tests/integration/admin_hosts.rs` has the commands.
 
 use super::sheet::{Sheet, cells};
 use super::*;

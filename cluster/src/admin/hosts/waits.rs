@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use leasehold_proto::time::span_words;
 use leasehold_proto::v1;
 use leasehold_proto::words::Duid;
-use leasehold_store::machine::HOSTS_AT_ONCE;
+use leasehold_store_core::machine::HOSTS_AT_ONCE;
 use serde::Serialize;
 
 use crate::admin::connect::{AdminError, StoreAccess};

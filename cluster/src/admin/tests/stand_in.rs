@@ -274,14 +274,14 @@ impl Admin for Node {
         &self,
         _: Request<v1::ListNamesRequest>,
     ) -> Result<Response<v1::ListNamesAnswer>, Status> {
-        Err(Status::unimplemented("tests/tests/neighbours asks a real store"))
+        Err(Status::unimplemented("tests/tests/integration/system/neighbours asks a real store"))
     }
 
     async fn repeat_names(
         &self,
         _: Request<v1::RepeatNames>,
     ) -> Result<Response<v1::RepeatNamesAnswer>, Status> {
-        Err(Status::unimplemented("tests/tests/neighbours asks a real store"))
+        Err(Status::unimplemented("tests/tests/integration/system/neighbours asks a real store"))
     }
 
     type WatchEventsStream = tokio_stream::Empty<Result<v1::EventPiece, Status>>;
@@ -291,46 +291,46 @@ impl Admin for Node {
         &self,
         _: Request<v1::PageLeasesRequest>,
     ) -> Result<Response<v1::PageLeasesAnswer>, Status> {
-        Err(Status::unimplemented("tests/tests/operations asks a real store"))
+        Err(Status::unimplemented("tests/tests/integration asks a real store"))
     }
 
     async fn end_lease(&self, _: Request<v1::EndLeaseRequest>) -> Result<Response<v1::LeaseInfo>, Status> {
-        Err(Status::unimplemented("tests/tests/operations asks a real store"))
+        Err(Status::unimplemented("tests/tests/integration asks a real store"))
     }
 
     async fn quarantine_lease(
         &self,
         _: Request<v1::QuarantineLeaseRequest>,
     ) -> Result<Response<v1::LeaseInfo>, Status> {
-        Err(Status::unimplemented("tests/tests/operations asks a real store"))
+        Err(Status::unimplemented("tests/tests/integration asks a real store"))
     }
 
     async fn unquarantine_lease(
         &self,
         _: Request<v1::UnquarantineLeaseRequest>,
     ) -> Result<Response<v1::LeaseInfo>, Status> {
-        Err(Status::unimplemented("tests/tests/operations asks a real store"))
+        Err(Status::unimplemented("tests/tests/integration asks a real store"))
     }
 
     async fn watch_events(
         &self,
         _: Request<v1::WatchEventsRequest>,
     ) -> Result<Response<Self::WatchEventsStream>, Status> {
-        Err(Status::unimplemented("tests/tests/operations asks a real store"))
+        Err(Status::unimplemented("tests/tests/integration asks a real store"))
     }
 
     async fn watch_pools(
         &self,
         _: Request<v1::WatchPoolsRequest>,
     ) -> Result<Response<Self::WatchPoolsStream>, Status> {
-        Err(Status::unimplemented("tests/tests/operations asks a real store"))
+        Err(Status::unimplemented("tests/tests/integration asks a real store"))
     }
 
     async fn list_audit(
         &self,
         _: Request<v1::ListAuditRequest>,
     ) -> Result<Response<v1::ListAuditAnswer>, Status> {
-        Err(Status::unimplemented("tests/tests/operations asks a real store"))
+        Err(Status::unimplemented("tests/tests/integration asks a real store"))
     }
 
     async fn list_registrations(

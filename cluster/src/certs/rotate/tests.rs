@@ -1,4 +1,4 @@
-//! Rotations of files alone, also interrupted ones. tests/tests/operations/rotation.rs rotates a running cluster.
+//! Rotations of files alone, also interrupted ones. tests/tests/integration/rotation.rs rotates a running cluster.
 
 use std::fs;
 use std::path::Path;

@@ -11,7 +11,7 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressFinish};
 use leasehold_proto::v1::{self, ImportChange};
 use leasehold_proto::words::Duid;
-use leasehold_store::machine::HOSTS_AT_ONCE;
+use leasehold_store_core::machine::HOSTS_AT_ONCE;
 use serde::Serialize;
 
 use crate::admin::connect::StoreAccess;

@@ -1,5 +1,5 @@
 //! Tests that need multicast or several addresses. Each has a network namespace of its own. They need root and the `ip`
-//! command; without root each test says so and passes.
+//! command.
 
 use std::num::NonZeroU32;
 use std::process::Command;
@@ -12,13 +12,9 @@ use super::*;
 
 /// Runs a test in a thread with a network namespace of its own, which ends with it.
 fn in_namespace(test: impl FnOnce() + Send) {
-    if !nix::unistd::geteuid().is_root() {
-        println!("skipped: needs root");
-        return;
-    }
     std::thread::scope(|scope| {
         let thread = scope.spawn(|| {
-            unshare(CloneFlags::CLONE_NEWNET).unwrap();
+            unshare(CloneFlags::CLONE_NEWNET).expect("this test needs root");
             // Addresses are usable at once.
             std::fs::write("/proc/sys/net/ipv6/conf/all/accept_dad", "0").unwrap();
             std::fs::write("/proc/sys/net/ipv6/conf/default/accept_dad", "0").unwrap();
@@ -60,6 +56,7 @@ fn send(client: &UdpSocket, bytes: &[u8], group: Ipv6Addr, port: u16, interface:
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_reply_leaves_from_the_address_that_the_packet_was_sent_to() {
     in_namespace(|| {
         ip("address add fd00::1/128 dev lo");
@@ -82,6 +79,7 @@ fn a_reply_leaves_from_the_address_that_the_packet_was_sent_to() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn sv_101_clients_are_heard_on_configured_interfaces_only_and_answered_out_of_the_same() {
     in_namespace(|| {
         veth("server0", "client0");
@@ -122,6 +120,7 @@ fn sv_101_clients_are_heard_on_configured_interfaces_only_and_answered_out_of_th
 }
 
 #[test]
+#[ignore = "needs root"]
 fn an_interface_that_appears_later_vanishes_or_loses_ipv6_is_joined_again() {
     in_namespace(|| {
         let socket = Arc::new(ServerSocket::open(&any_address()).unwrap());
@@ -187,6 +186,7 @@ fn an_interface_that_appears_later_vanishes_or_loses_ipv6_is_joined_again() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn the_watch_in_its_thread_finds_an_interface_and_ends_when_dropped() {
     in_namespace(|| {
         let socket = Arc::new(ServerSocket::open(&any_address()).unwrap());
@@ -234,6 +234,7 @@ impl PacketHandler for AnswersNobody {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn sec_06_answers_to_invented_addresses_keep_none_from_real_clients() {
     in_namespace(|| {
         veth("server0", "client0");

@@ -16,9 +16,9 @@ use leasehold_proto::v1::{self, HistoryMark, OutgoingChanges, TimeSpan};
 use super::lines::LineWriter;
 use super::spans::{self, span};
 use super::{Clocks, HistoryConfig, record};
-use crate::machine::Change;
 use crate::raft::SideRecord;
 use crate::rocks::{DiskError, HistoryDb, Space};
+use leasehold_store_core::machine::Change;
 
 /// When this many changes are unsaved, the next entry waits.
 const UNSAVED_MAX: usize = 50_000;

@@ -6,10 +6,10 @@
 
 use super::super::replica::{Replica, lock};
 use super::{AdminService, view, words};
-use crate::machine::{Command, ConflictKind, Outcome};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::v1;
 use leasehold_proto::words::{Epoch, FrontendId, Prefix};
+use leasehold_store_core::machine::{Command, ConflictKind, Outcome};
 use std::collections::BTreeSet;
 use tonic::Status;
 

@@ -2,9 +2,9 @@
 
 use super::super::replica::lock;
 use super::{AdminService, words};
-use crate::machine::{Command, FORMAT_VERSION};
 use leasehold_proto::v1::{self, reconfigure_request::Whom};
 use leasehold_proto::words::Duid;
+use leasehold_store_core::machine::{Command, FORMAT_VERSION};
 use std::net::Ipv6Addr;
 use tonic::Status;
 

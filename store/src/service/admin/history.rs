@@ -14,9 +14,9 @@ use super::super::replica::{Replica, lock};
 use super::AdminService;
 use crate::history::spans::{self, span};
 use crate::history::{self, Clocks, History, Question};
-use crate::machine::{Change, Held};
 use crate::raft::SideRecord;
 use crate::rocks::DiskError;
+use leasehold_store_core::machine::{Change, Held};
 
 /// A lease that was given in an outage is recorded this soon after it.
 const TOLD_WITHIN_MS: u64 = 60_000;

@@ -5,11 +5,11 @@
 
 use super::super::replica::{Replica, lock};
 use super::{AdminService, words};
-use crate::machine::{Command, HOSTS_AT_ONCE, Machine, Outcome};
 use leasehold_proto::convert;
 use leasehold_proto::host::Host;
 use leasehold_proto::v1::{self, HostChange};
 use leasehold_proto::words::{FrontendId, Prefix};
+use leasehold_store_core::machine::{Command, HOSTS_AT_ONCE, Machine, Outcome};
 use prost::Message;
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -3,8 +3,8 @@
 use super::super::replica::lock;
 use super::hosts::bounded;
 use super::{AdminService, words};
-use crate::machine::{Command, HOSTS_AT_ONCE, Outcome};
 use leasehold_proto::v1::{self, ImportChange};
+use leasehold_store_core::machine::{Command, HOSTS_AT_ONCE, Outcome};
 use tonic::Status;
 
 impl AdminService {

@@ -5,11 +5,11 @@
 use super::super::replica::{SharedReplica, lock};
 use super::reservations::{lease_covering, leases_above};
 use super::{AdminService, view, words};
-use crate::machine::Machine;
 use futures::stream::{self, Stream};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::words::{Duid, LinkId, Prefix};
 use leasehold_proto::{convert, v1};
+use leasehold_store_core::machine::Machine;
 use std::collections::VecDeque;
 use std::net::Ipv6Addr;
 use tonic::Status;

@@ -2,9 +2,9 @@
 
 use super::super::replica::{Replica, lock};
 use super::{AdminService, words};
-use crate::machine::{Command, NAMES_AT_ONCE, Outcome};
 use leasehold_proto::convert;
 use leasehold_proto::v1::{self, UpdateState};
+use leasehold_store_core::machine::{Command, NAMES_AT_ONCE, Outcome};
 use std::ops::Bound;
 use tonic::Status;
 

@@ -6,10 +6,10 @@
 use super::super::clock;
 use super::super::replica::lock;
 use super::{AdminService, warnings, words};
-use crate::machine::{Command, NetworkRefusal, Outcome};
 use leasehold_proto::identity::Caller;
 use leasehold_proto::network::{Network, complete};
 use leasehold_proto::v1;
+use leasehold_store_core::machine::{Command, NetworkRefusal, Outcome};
 use tonic::Status;
 
 /// The most octets of an operator's note.

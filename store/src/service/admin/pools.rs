@@ -1,10 +1,10 @@
 //! Turns the machine's views of pools into the messages of `admin.proto`.
 
 use super::super::replica::Replica;
-use crate::machine::{Machine, PoolShare, PoolView};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::v1;
 use leasehold_proto::words::PoolId;
+use leasehold_store_core::machine::{Machine, PoolShare, PoolView};
 
 /// Every pool generation, with what the leader has counted as set aside.
 pub(super) fn pools(replica: &Replica) -> v1::ListPoolsAnswer {

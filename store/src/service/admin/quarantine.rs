@@ -3,10 +3,10 @@
 use super::super::replica::lock;
 use super::reservations::lease_covering;
 use super::{AdminService, view, words};
-use crate::machine::{Command, Outcome, QuarantineAct, QuarantineOrder};
 use leasehold_proto::convert;
 use leasehold_proto::time::span_words;
 use leasehold_proto::v1;
+use leasehold_store_core::machine::{Command, Outcome, QuarantineAct, QuarantineOrder};
 use std::net::Ipv6Addr;
 use tonic::Status;
 

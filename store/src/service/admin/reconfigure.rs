@@ -5,11 +5,11 @@
 
 use super::super::replica::lock;
 use super::{AdminService, leases, words};
-use crate::machine::{Command, Outcome};
 use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureSecret, ReconfigureWhom};
 use leasehold_proto::v1;
 use leasehold_proto::v1::reconfigure_request::Whom;
 use leasehold_proto::words::Duid;
+use leasehold_store_core::machine::{Command, Outcome};
 use tonic::Status;
 
 impl AdminService {

@@ -3,12 +3,12 @@
 use super::super::replica::{Replica, SharedReplica, lock};
 use super::hosts::{bounded, prefix};
 use super::leases::PIECE_LOOKED_AT;
-use crate::machine::{HOSTS_AT_ONCE, Machine, Obstacle};
 use leasehold_proto::host::{Access, Reservation};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::v1;
 use leasehold_proto::words::Prefix;
+use leasehold_store_core::machine::{HOSTS_AT_ONCE, Machine, Obstacle};
 use std::cmp::Reverse;
 use std::ops::Bound;
 use std::sync::Arc;

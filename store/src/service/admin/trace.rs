@@ -6,9 +6,9 @@
 use super::super::replica::lock;
 use super::super::traces::Tracing;
 use super::{AdminService, words};
-use crate::hub::TraceRefusal;
 use leasehold_proto::trace::TracedClient;
 use leasehold_proto::v1;
+use leasehold_store_core::hub::TraceRefusal;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;

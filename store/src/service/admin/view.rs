@@ -3,11 +3,11 @@
 use super::super::clock;
 use super::super::replica::Replica;
 use super::processes::Processes;
-use crate::machine::{Machine, RangeStatus, RangeView, SessionView};
 use crate::raft::{MemberMetrics, NodeMetrics, NodeRole};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::v1;
 use leasehold_proto::words::{Epoch, FrontendId, PoolId};
+use leasehold_store_core::machine::{Machine, RangeStatus, RangeView, SessionView};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -7,11 +7,11 @@ use super::super::replica::Replica;
 use super::processes::{self, Processes};
 use super::view::{is_reachable, relationships};
 use super::words;
-use crate::hub::{NEARLY_FULL_PERCENT, PartnerStatus};
-use crate::machine::{PoolFill, SessionView};
 use crate::raft::NodeMetrics;
 use leasehold_proto::session::InterfaceHealth;
 use leasehold_proto::words::{FrontendId, LinkId};
+use leasehold_store_core::hub::{NEARLY_FULL_PERCENT, PartnerStatus};
+use leasehold_store_core::machine::{PoolFill, SessionView};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most full pools that are named one by one.

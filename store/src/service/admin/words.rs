@@ -5,10 +5,10 @@
 
 use super::LEADER_METADATA;
 use super::view::is_reachable;
-use crate::machine::Outcome;
 use crate::raft::{MemberMetrics, NodeAddress, NodeMetrics, NodeRole, ProposeError};
 use leasehold_proto::network::Network;
 use leasehold_proto::reconfigure::ReconfigureMessage;
+use leasehold_store_core::machine::Outcome;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tonic::Status;

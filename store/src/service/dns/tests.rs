@@ -1,13 +1,13 @@
-//! The file of keys, and the messages of an update. `tests/tests/neighbours` has real servers answer them.
+//! The file of keys, and the messages of an update. `tests/tests/integration/system/neighbours` has real servers answer them.
 
 use super::keys::Keys;
 use super::updates::{Server, Update, Verdict, carry_out, dhcid};
-use crate::machine::NameJob;
 use data_encoding::HEXLOWER;
 use futures::FutureExt;
 use hickory_proto::op::ResponseCode::{self, NXDomain, NXRRSet, NoError, Refused, YXDomain, YXRRSet};
 use hickory_proto::rr::Record;
 use leasehold_proto::v1::NameRow;
+use leasehold_store_core::machine::NameJob;
 
 #[test]
 fn dn_06_dn_07_the_dhcid_is_that_of_rfc_4701() {

@@ -1,12 +1,12 @@
 //! The UPDATE messages by which a name is added and removed, and what their answers mean. Source: RFC 4703, RFC 4701,
 //! RFC 2136 §2.4 and §2.5.
 
-use crate::machine::NameJob;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::rdata::{AAAA, NULL, PTR};
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 use leasehold_proto::network::names::reverse_name;
 use leasehold_proto::options::encode_name;
+use leasehold_store_core::machine::NameJob;
 use sha2::{Digest, Sha256};
 
 const DHCID: RecordType = RecordType::Unknown(49);

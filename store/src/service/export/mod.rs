@@ -11,13 +11,13 @@ mod format;
 pub use draft::Draft;
 pub(super) use format::{Encoder, header_of};
 
-use crate::machine::{CommandBatch, CommandError, Machine};
 use crate::raft::offline;
 use crate::rocks::{DiskError, DiskLimits};
-use crate::row::RowError;
 use format::{MAGIC, parse};
 use leasehold_proto::v1;
 use leasehold_proto::words::LogIndex;
+use leasehold_store_core::machine::{CommandBatch, CommandError, Machine};
+use leasehold_store_core::row::RowError;
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};

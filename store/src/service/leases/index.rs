@@ -5,10 +5,10 @@
 
 use super::recent::Moment;
 use super::selection::{Key, Selection, keys_of};
-use crate::machine::HeldChange;
 use crate::service::replica::{Replica, lock};
 use leasehold_proto::lease::Lease;
 use leasehold_proto::words::Prefix;
+use leasehold_store_core::machine::HeldChange;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex};

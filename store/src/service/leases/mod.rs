@@ -11,7 +11,6 @@ pub(super) use recent::{Moment, Recent};
 
 use super::news::{need_news, place_among, send};
 use super::replica::{Replica, lock};
-use crate::machine::HeldChange;
 use crate::raft::RaftNode;
 use index::Index;
 use leasehold_proto::feed::PIECE_EACH;
@@ -20,6 +19,7 @@ use leasehold_proto::lease::Lease;
 use leasehold_proto::v1::leases_server::Leases;
 use leasehold_proto::v1::watch_leases_request::From;
 use leasehold_proto::v1::{self, LeasePiece};
+use leasehold_store_core::machine::HeldChange;
 use selection::{Selection, piece, sent};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! The latest changes of held leases, from which watches go on. Every node keeps the same, in memory.
 
-use crate::machine::HeldChange;
 use leasehold_proto::time::ClusterTime;
+use leasehold_store_core::machine::HeldChange;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::sync::watch;

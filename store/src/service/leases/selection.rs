@@ -2,13 +2,13 @@
 
 use super::recent::Moment;
 use crate::history::relay_path::{self, RELAY_ID, REMOTE_ID};
-use crate::machine::Machine;
 use leasehold_proto::convert;
 use leasehold_proto::lease::Lease;
 use leasehold_proto::network::Network;
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::v1::{self, lease_selection::By};
 use leasehold_proto::words::{BindingKey, IaKind, LinkId, Prefix};
+use leasehold_store_core::machine::Machine;
 use tonic::Status;
 
 /// Something by which leases are found.

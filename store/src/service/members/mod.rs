@@ -17,8 +17,8 @@ use tonic::{Request, Response, Status};
 use super::admin::{AdminService, view};
 use super::audit::{Audited, allow};
 use super::replica::{Replica, lock};
-use crate::machine::{Command, FORMAT_VERSION};
 use crate::raft::{Change, NodeAddress, RaftNode, Unfinished};
+use leasehold_store_core::machine::{Command, FORMAT_VERSION};
 
 /// The longest address: a name of the DNS, and a port.
 const ADDRESS_LEN_MAX: usize = 260;

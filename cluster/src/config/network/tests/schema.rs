@@ -97,17 +97,18 @@ fn every_key_is_explained_in_the_document_and_used_in_the_file_with_everything()
 
 #[test]
 fn the_schema_accepts_what_the_reader_accepts_and_finds_slips() {
-    let schema = schema();
-    jsonschema::meta::validate(&schema).unwrap();
-    let validator = jsonschema::draft202012::new(&schema).unwrap();
-    let errors = |text: &str| {
+    // Compiling also validates the schema against the meta-schema.
+    let (mut compiler, mut schemas) = (boon::Compiler::new(), boon::Schemas::new());
+    compiler.add_resource("urn:network", schema()).unwrap();
+    let compiled = compiler.compile("urn:network", &mut schemas).unwrap();
+    let validate = |text: &str| {
         let document: toml::Table = text.parse().unwrap();
         let document = json!(document);
-        validator.iter_errors(&document).map(|error| error.to_string()).collect::<Vec<_>>()
+        schemas.validate(&document, compiled).map_err(|error| format!("{error:#}"))
     };
     let spelled_out = network_toml(&read(EVERYTHING).network).unwrap();
     for text in [EVERYTHING, LEAST, &spelled_out] {
-        assert_eq!(errors(text), Vec::<String>::new(), "{text}");
+        assert_eq!(validate(text), Ok(()), "{text}");
     }
     for (right, slip) in [
         ("rapid_commit = true", "rapid_comit = true"),
@@ -120,6 +121,6 @@ fn the_schema_accepts_what_the_reader_accepts_and_finds_slips() {
         ("leases_per_remote_id = \"unlimited\"", "leases_per_remote_id = \"none\""),
     ] {
         assert!(EVERYTHING.contains(right));
-        assert!(!errors(&EVERYTHING.replacen(right, slip, 1)).is_empty(), "{slip}");
+        assert!(validate(&EVERYTHING.replacen(right, slip, 1)).is_err(), "{slip}");
     }
 }

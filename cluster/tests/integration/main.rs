@@ -1,0 +1,9 @@
+//! The `leasehold` command as a process.
+//!
+//! This target has the same name as the one in `tests`, so that `cargo test --test integration` rebuilds the binary.
+
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
+
+mod admin_hosts;
+mod told;
+mod unread_output;

@@ -1,0 +1,124 @@
+#!/usr/bin/env bash
+# What the history and a backup cost, on real clusters in a network namespace of their own. Needs root, curl and jq.
+# Usage: scripts/bench/operations.sh PROGRAM history [CLIENTS] [ROUNDS]
+#          one node records CLIENTS (500000) x 2 leases x ROUNDS (10) changes: disk, and the time of a question
+#        scripts/bench/operations.sh PROGRAM backup [CLIENTS]
+#          three nodes: a renewal with and without the history; a backup of CLIENTS (500000) x 2 leases under load; its restore
+set -euo pipefail
+[ $# -ge 2 ] || { sed -n '2,6s/^# \{0,1\}//p' "$0" >&2; exit 2; }
+if [ -z "${BENCH_INSIDE:-}" ]; then BENCH_INSIDE=yes exec unshare --net "$0" "$(realpath "$1")" "${@:2}"; fi
+leasehold=$1 clients=${3:-500000}
+ip link set lo up
+folder=$(mktemp -d "${TMPDIR:-/var/tmp}/leasehold-bench.XXXXXX")
+cd "$folder"
+declare -A pid
+trap 'kill -9 "${pid[@]}" 2>/dev/null; wait 2>/dev/null; rm -rf "$folder"' EXIT
+
+admin() { "$leasehold" admin -c admin.toml "$@"; }
+load() { "$leasehold" load --relay --server '[::1]:547' --output json "$@"; }
+median() { sort -g | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
+seconds() { local began=$EPOCHREALTIME; "$@" >/dev/null; awk "BEGIN { print $EPOCHREALTIME - $began }"; }
+ticks() { awk '{ print $14 + $15 }' "/proc/${pid[$1]}/stat"; }
+await() {
+    for _ in {1..3000}; do "$@" >/dev/null 2>&1 && return; sleep 0.25; done
+    echo "waited in vain for: $*" >&2
+    exit 1
+}
+status() { admin --output json status | jq -e "$1"; }
+replies() { curl -s 'http://[::1]:9548/metrics' | awk '/_messages_sent_total.*"reply"/ { print $2 }'; }
+has_replied() { [ "$(replies)" -ge "$1" ]; }
+told() { admin --output json frontends | jq -e 'all(.dirty_leases == 0)'; }
+start() { # node, options
+    "$leasehold" store -c "machines/127.0.0.$1/store.toml" "${@:2}" >>"store-$1.log" 2>&1 &
+    pid[$1]=$!
+}
+start_frontend() {
+    "$leasehold" frontend -c machines/127.0.0.1/frontend.toml >>frontend.log 2>&1 &
+    pid[frontend]=$!
+}
+
+site() { # the nodes; only the last one keeps a history
+    local hosts=() node
+    for node; do hosts+=(--store "127.0.0.$node"); done
+    "$leasehold" init --dir . --prefix 2001:db8:1::/64 --delegate 2001:db8:f000::/36 --frontend 127.0.0.1 "${hosts[@]}" >/dev/null
+    sed -i '/^\[log\]/,+1d; /^\[metrics\]/,+1d; s|/var/lib/leasehold-store|own|' machines/*/store.toml
+    sed -i '/^\[log\]/,+1d; /^status_socket/d; s|/var/lib/leasehold-frontend/||' machines/*/frontend.toml
+    for node; do
+        sed -i "s|\[::\]|127.0.0.$node|" "machines/127.0.0.$node/store.toml"
+        [ "$node" = "${*: -1}" ] || sed -i '/^\[history\]/,+1d' "machines/127.0.0.$node/store.toml"
+        start "$node"
+    done
+    await status '.incarnation == 1'
+    admin network apply network.toml >/dev/null 2>&1
+    start_frontend
+    await status '.relationships[0].primary_live'
+}
+
+# Gives or renews an address and a prefix for each client. Each round comes by another relay, so that the history records
+# every renewal.
+round() { # number, clients
+    local goal=$(($(replies) + $2))
+    "$leasehold" load --relay --server '[::1]:547' --link-address "2001:db8:1::$1" --seed 1 --clients "$2" --ia both \
+        --rapid-commit --duration 1h >/dev/null &
+    pid[load]=$!
+    await has_replied "$goal"
+    kill "${pid[load]}"
+    wait "${pid[load]}" || true
+    await told
+}
+
+history() {
+    local rounds=${1:-10} number
+    site 1
+    for number in $(seq "$rounds"); do round "$number" "$clients"; done
+    local changes bytes
+    changes=$(admin --output json history --from 1d 2>/dev/null | wc -l)
+    bytes=$(du -sb machines/127.0.0.1/own/history | cut -f1)
+    echo "$changes changes in $((bytes >> 20)) MiB: $((bytes / changes)) octets a change"
+    admin --output json leases --limit 50000 | jq -r '.[] | "\(.lease) \(.duid)"' | shuf -n 21 >asked
+    echo "by address: $(while read -r lease _; do seconds admin history "$lease"; done <asked | median) s"
+    echo "by client:  $(while read -r _ duid; do seconds admin history --duid "$duid"; done <asked | median) s"
+    echo "admin nodes, for comparison: $(while read -r _; do seconds admin nodes; done <asked | median) s"
+}
+
+backup() {
+    local number without with
+    site 1 2 3
+    status '.leader == "store-1"' >/dev/null || { echo "another node leads: run this again" >&2; exit 1; }
+    round 1 50000
+    for number in 2 3 4 5 6; do
+        without=$(ticks 2) with=$(ticks 3)
+        round "$number" 50000
+        # 100,000 renewals, and ticks of 10 ms.
+        echo "$(($(ticks 2) - without)) $(($(ticks 3) - with))"
+    done | awk '{ print $1 / 10, $2 / 10, $2 / $1 }' >costs
+    echo "a follower's CPU for a renewal: $(cut -d' ' -f1 costs | median) us without a history," \
+        "$(cut -d' ' -f2 costs | median) us with it; ratio $(cut -d' ' -f3 costs | median)"
+
+    round 1 "$clients"
+    local steady=(--link-address 2001:db8:1::1 --rate 2000/s --duration 20s --clients 40000)
+    local shown='"\(.exchanges) exchanges, \(.datagrams_sent - .datagrams_received) packets unanswered, longest wait \(.longest_waits.new_lease_ms) ms"'
+    echo "without a backup: $(load "${steady[@]}" --seed 2 | jq -r "$shown")"
+    load "${steady[@]}" --seed 3 >during &
+    pid[load]=$!
+    sleep 2
+    echo "backup: $(seconds admin backup site.backup) s"
+    wait "${pid[load]}"
+    echo "with it: $(jq -r "$shown" during)"
+    admin backup --check site.backup
+
+    kill -9 "${pid[1]}" "${pid[2]}" "${pid[3]}" "${pid[frontend]}"
+    wait 2>/dev/null
+    rm -r machines/*/own
+    for number in 1 2 3; do start "$number" --restore site.backup; done
+    start_frontend
+    echo "restored, until the frontend serves: $(seconds await status '.incarnation == 2 and .relationships[0].primary_live') s"
+    load --link-address 2001:db8:1::1 --seed 1 --clients 10000 --ia both | jq -r '"\(.clients_bound) of 10000 known clients are served"'
+    status .leases.ACTIVE
+}
+
+case $2 in
+history) history "${4:-}" ;;
+backup) backup ;;
+*) echo "$2: there are history and backup" >&2; exit 2 ;;
+esac

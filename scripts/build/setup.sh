@@ -1,0 +1,104 @@
+#!/usr/bin/env bash
+# Installs the system packages that building needs, and those of a purpose, or prints the one line to run where it may not.
+# Usage: scripts/build/setup.sh [missing] [test-system | console | browser | alerts | bench | moving | deb | package-test]; `missing` only names them.
+set -euo pipefail
+only_name=false
+if [ "${1:-}" = missing ]; then only_name=true; shift; fi
+
+missing=()
+need() { # package, command that succeeds if it is there
+    if ! eval "$2" >/dev/null 2>&1; then missing+=("$1"); fi
+}
+
+# What bindgen looks for, to read RocksDB's header: libclang itself, which libclang-cpp.so is not, and beside it the headers
+# that belong to the compiler (stddef.h), which the package of the library alone lacks.
+libclang() {
+    local folder
+    [ -z "${LIBCLANG_PATH:-}" ] || return 0
+    for folder in "$(llvm-config --prefix)/lib" /usr/local/llvm*/lib /usr/local/lib /usr/lib/llvm-*/lib /usr/lib64 /usr/lib; do
+        compgen -G "$folder/libclang.so*" || compgen -G "$folder/libclang-[0-9]*.so*" || continue
+        ! compgen -G "$folder/clang/*/include/stddef.h" || return 0
+    done
+    return 1
+}
+
+need g++ "command -v g++"
+need make "command -v make"
+need libclang-dev libclang
+if [ "${1:-}" = alerts ]; then need jq "command -v jq"; fi
+if [ "${1:-}" = test-system ] || [ "${1:-}" = alerts ]; then
+    need curl "command -v curl"
+    need openssl "command -v openssl"
+    need e2fsprogs "command -v mkfs.ext4 || test -x /sbin/mkfs.ext4"
+    need iproute2 "command -v ip"
+    need nftables "command -v nft || test -x /usr/sbin/nft"
+    need python3-scapy "/usr/bin/python3 -c 'import scapy'"
+fi
+if [ "${1:-}" = test-system ]; then
+    # For docs/examples.
+    need protobuf-compiler "test -x /usr/bin/protoc"
+    need protobuf-compiler-grpc "command -v grpc_python_plugin"
+    need python3-grpcio "/usr/bin/python3 -c 'import grpc'"
+    need python3-protobuf "/usr/bin/python3 -c 'import google.protobuf'"
+    need golang-go "command -v go"
+    need protoc-gen-go "command -v protoc-gen-go"
+    need protoc-gen-go-grpc "command -v protoc-gen-go-grpc"
+    need golang-github-golang-protobuf-1-5-dev "test -d /usr/share/gocode/src/google.golang.org/protobuf"
+    need golang-google-grpc-dev "test -d /usr/share/gocode/src/google.golang.org/grpc"
+fi
+case ${1:-} in test-system | console | browser) need npm "command -v npm" ;; esac
+if [ "${1:-}" = test-system ] || [ "${1:-}" = browser ]; then
+    need chromium 'command -v "${CHROMIUM:-chromium}"'
+    need fonts-liberation "test -d /usr/share/fonts/truetype/liberation"
+fi
+if [ "${1:-}" = bench ]; then
+    need iproute2 "command -v ip"
+    need nftables "command -v nft"
+    need postgresql "compgen -G '/usr/lib/postgresql/*/bin/postgres'"
+fi
+if [ "${1:-}" = moving ]; then
+    need iproute2 "command -v ip"
+    need postgresql "compgen -G '/usr/lib/postgresql/*/bin/postgres'"
+    need mariadb-server-core "test -x /usr/sbin/mariadbd"
+    need mariadb-client "command -v mariadb"
+fi
+if [ "${1:-}" = deb ] || [ "${1:-}" = package-test ]; then
+    need build-essential "dpkg-query -W -f '\${Status}' build-essential | grep 'ok installed'"
+    need debhelper "command -v dh"
+fi
+if [ "${1:-}" = package-test ]; then
+    need debootstrap "command -v debootstrap"
+    need iproute2 "command -v ip"
+    need jq "command -v jq"
+    need lintian "command -v lintian"
+    need openssh-client "command -v ssh-keygen"
+    need podman "command -v podman"
+    need crun "command -v crun"
+    need netavark "test -x /usr/lib/podman/netavark"
+    need aardvark-dns "test -x /usr/lib/podman/aardvark-dns"
+    need iptables "command -v iptables || test -x /usr/sbin/iptables"
+    need docker-compose "command -v docker-compose"
+    need systemd-container "command -v systemd-nspawn"
+fi
+if $only_name; then echo "${missing[*]}"; exit 0; fi
+
+if ! command -v cargo >/dev/null 2>&1; then
+    echo "Rust is missing: install it with rustup (https://rustup.rs), then run this again." >&2
+    exit 1
+fi
+if [ "${#missing[@]}" -eq 0 ]; then exit 0; fi
+
+line="apt-get install -y --no-install-recommends ${missing[*]}"
+if [ "$(id -u)" -eq 0 ]; then
+    run=()
+elif sudo -n true 2>/dev/null; then
+    run=(sudo -n)
+else
+    echo "Missing packages: ${missing[*]}. Run this once, then try again:" >&2
+    echo "    sudo apt-get update && sudo $line" >&2
+    exit 1
+fi
+echo "==> Installing packages (about a minute): ${missing[*]}"
+# Package lists may be absent or old on a fresh machine.
+"${run[@]}" apt-get update -qq || true
+output=$("${run[@]}" env DEBIAN_FRONTEND=noninteractive $line 2>&1) || { echo "$output" >&2 && exit 1; }

@@ -1,0 +1,61 @@
+#!/usr/bin/env bash
+# Tries package, tarball and container as an operator would, with the commands of docs/operations/install.md and
+# upgrading.md. Each machine is a bare system with systemd as its first process. They share one link, in a network namespace
+# of this script's own. Needs root.
+#
+# Usage: scripts/package/test.sh PROGRAM [PART...]
+#   PART      one, tarball, site, first-release, container; all of them unless told otherwise
+#   $BASE     the bare system. If the folder is missing, debootstrap makes it of this machine's release, or of $SUITE
+#   $RELEASED the program of the first release, instead of the one that scripts/test/released-binary.sh builds
+#   $BUILT    a folder with a package and a tarball, instead of making them
+set -euo pipefail
+[ $# -ge 1 ] || { sed -n '2,10s/^# \{0,1\}//p' "$0" >&2; exit 2; }
+[ "$(id -u)" -eq 0 ] || { echo "booting machines needs root" >&2; exit 2; }
+program=$(realpath "$1")
+shift
+cd "$(dirname "$0")/../.."
+all_parts=(one tarball site first-release container)
+[ $# -gt 0 ] || set -- "${all_parts[@]}"
+for part; do [[ " ${all_parts[*]} " = *" $part "* ]] || { echo "the parts are: ${all_parts[*]}" >&2; exit 2; }; done
+
+# What needs the real network comes first.
+if [ -z "${PACKAGE_TEST_APART:-}" ]; then
+    suite=${SUITE:-$(. /etc/os-release && echo "$VERSION_CODENAME")}
+    BASE=$(realpath -m "${BASE:-${CARGO_TARGET_DIR:-target}/package-test/$suite}")
+    if [ ! -d "$BASE" ]; then
+        rm -rf "$BASE.new"
+        mkdir -p "$BASE.new"
+        debootstrap --variant=minbase --include=systemd,dbus,iproute2,isc-dhcp-client,openssh-server,logrotate \
+            "$suite" "$BASE.new"
+        mv "$BASE.new" "$BASE"
+    fi
+    if [[ " $* " = *" first-release "* && -z "${RELEASED:-}" ]]; then
+        RELEASED=$(ROCKSDB_LIB_DIR=auto ROCKSDB_PROFILE=release scripts/test/released-binary.sh first)
+    fi
+    export BASE RELEASED PACKAGE_TEST_APART=yes
+    exec unshare --net --mount --propagation private scripts/package/test.sh "$program" "$@"
+fi
+
+work=$(mktemp -d "$BASE.run-XXXXXX")
+for file in scripts/package/test/*.sh; do . "$file"; done
+trap 'end_machines; end_containers; rm -rf --one-file-system "$work"' EXIT
+prepare_machines
+
+export PROGRAM=$program DIST=${BUILT:-$work/dist}
+if [ -z "${BUILT:-}" ]; then
+    step "Build"
+    # Without MAKEFLAGS, the variables of a make that called this script do not go before these two.
+    MAKEFLAGS='' page here install "The package" 1
+    MAKEFLAGS='' page here install "The tarball" 1
+    check "lintian has no warning" lintian --fail-on error,warning "$DIST"/*.deb
+fi
+package=$(echo "$DIST"/*.deb)
+
+for part; do
+    step "Part $part, on $(. "$BASE/etc/os-release" && echo "$PRETTY_NAME")"
+    "part_${part//-/_}"
+    end_machines
+    end_containers
+done
+[ "$*" != "${all_parts[*]}" ] || [ -n "${BUILT:-}" ] || all_pages_ran install upgrading
+step "Passed: $*"

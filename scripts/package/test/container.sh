@@ -1,0 +1,71 @@
+# Part of scripts/package/test.sh: the image and the compose file. Podman stands in for Docker's engine, with a store of its
+# own. The bare system stands in for the base image, so no registry is asked.
+
+podman_pid=
+
+start_podman() {
+    mkdir -p "$work/bin" "$work/networks"
+    export CONTAINERS_CONF=$work/containers.conf CONTAINERS_STORAGE_CONF=$work/storage.conf BUILDAH_ISOLATION=chroot
+    export DOCKER_HOST=unix:///run/podman-test.sock PATH=$work/bin:$PATH
+    printf '[storage]\ndriver = "overlay"\ngraphroot = "%s"\nrunroot = "/run/containers"\n' "$work/images" >"$work/storage.conf"
+    cat >"$work/containers.conf" <<CONF
+[containers]
+cgroups = "disabled"
+pids_limit = 0
+default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
+[engine]
+cgroup_manager = "cgroupfs"
+events_logger = "file"
+runtime = "crun"
+[network]
+network_backend = "netavark"
+network_config_dir = "$work/networks"
+CONF
+    cat >"$work/bin/docker" <<'DOCKER'
+#!/bin/sh
+[ "$1" = compose ] || exec podman "$@"
+shift
+exec timeout 200 docker-compose "$@"
+DOCKER
+    chmod +x "$work/bin/docker"
+    podman system service --time 0 "$DOCKER_HOST" 2>"$work/podman.log" &
+    podman_pid=$!
+    soon 20 "podman listens" test -S "${DOCKER_HOST#unix://}"
+    tar -C "$BASE" -c . | podman import --quiet - "localhost/$(sed -n 's/^ARG BASE=//p' deploy/container/Containerfile)"
+}
+
+end_containers() {
+    [ -n "$podman_pid" ] || return 0
+    podman rm --all --force --time 0 >/dev/null 2>&1 || podman rm --all --force --time 0 >/dev/null || true
+    kill "$podman_pid" || true
+    wait "$podman_pid" || true
+    podman_pid=
+    umount --lazy "$work/images/overlay" 2>/dev/null || true
+}
+
+container_of() { podman ps --all --quiet --filter "label=com.docker.compose.service=$1"; }
+# Without systemd, podman runs no health check by itself.
+is_healthy() { podman healthcheck run "$(container_of "$1")"; }
+is_unhealthy() { [ "$(is_healthy "$1")" = unhealthy ]; }
+
+relayed_load() {
+    "$program" load --relay --server '[fd00:547::1:a]:547' --server '[fd00:547::1:b]:547' --link-address 2001:db8:1::1 \
+        --clients 100 --duration 3s --output json | jq -e '.passed and .clients_bound == 100'
+}
+
+part_container() {
+    local here=$work/clone name
+    mkdir -p "$here"
+    cp -r --parents .dockerignore deploy/container/{Containerfile,compose.yaml,ready.sh} "$here"
+    cp -r "$DIST" "$here/dist"
+    start_podman
+    page here install Containers 1
+    for name in store-1 store-2 store-3; do soon 60 "$name is healthy" is_healthy $name; done
+    check "fe-a is not, without a network" is_unhealthy fe-a
+    here=$here/deploy/container page here install Containers 2
+    for name in fe-a fe-b; do soon 60 "$name is healthy" is_healthy $name; done
+    check "100 clients behind a relay get leases" relayed_load
+    podman stop "$(container_of fe-a)" "$(container_of store-1)" >/dev/null
+    check "fe-a has stopped cleanly" test "$(podman inspect --format '{{.State.ExitCode}}' "$(container_of fe-a)")" = 0
+    check "100 more get leases without fe-a and store-1" relayed_load
+}

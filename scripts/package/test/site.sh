@@ -1,0 +1,96 @@
+# Part of scripts/package/test.sh: three machines, upgraded under load. a and b have a frontend besides their store node.
+
+declare -A store_of=([a]=store-1 [b]=store-2 [c]=store-3) frontend_of=([a]=fe-a [b]=fe-b)
+# The program that looks into the cluster, on machine a.
+admin="leasehold admin"
+
+answer_is() { on a "$admin --output json $1" | jq -e "$2"; }
+all_nodes_answer() { answer_is nodes '[.. | objects | select(has("reachable"))] | length == 3 and all(.reachable)'; }
+both_frontends_serve() { on a "$admin status" | grep -w NORMAL; }
+
+settled() {
+    soon 60 "all store nodes answer" all_nodes_answer
+    soon 60 "both frontends serve" both_frontends_serve
+}
+
+followers_then_leader() {
+    local leader name
+    leader=$(on a "$admin --output json status" | jq -r .leader)
+    for name in a b c; do [ "${store_of[$name]}" = "$leader" ] || echo "$name"; done
+    for name in a b c; do [ "${store_of[$name]}" != "$leader" ] || echo "$name"; done
+}
+
+runs_installed_program() { on "$1" "test /proc/$(main_pid "$1" "$2")/exe -ef /usr/bin/leasehold"; }
+
+part_site() {
+    local name command
+    boot a b c client
+    for name in a b c; do page $name install "The package" 2; done
+    page a install "A site on three machines" 1 | tee "$work/init.said"
+    renew_often /etc/leasehold/network.toml
+    # The cluster is founded a moment after its last node is up, which is sooner than a person types.
+    while read -r command; do soon 20 "$command" on a "$command"; done < <(sed '1,/^Next:/d' "$work/init.said")
+    settled
+    first_lease
+    upgrade_packages
+    remove_package
+}
+
+# The newer package holds the same program. part_first_release has two releases in one cluster.
+bring_newer_package() {
+    local name
+    [ -d "$work/newer" ] || dpkg-deb --raw-extract "$package" "$work/newer"
+    sed -i 's/^Version: .*/&.1/' "$work/newer/DEBIAN/control"
+    for name in a b c; do dpkg-deb --build -Znone "$work/newer" "$work/$name/root/${package##*/}" >/dev/null; done
+}
+
+upgrade_packages() {
+    local name was
+    step "Upgrade by package"
+    bring_newer_package
+    start_load 75
+    page a upgrading "The order" 1
+    for name in $(followers_then_leader); do
+        was=$(main_pid "$name" leasehold-frontend)
+        page "$name" upgrading "With the package" 2
+        check "$name runs the new store node" runs_installed_program "$name" leasehold-store
+        check "its frontend was left alone" test "$(main_pid "$name" leasehold-frontend)" = "$was"
+        settled
+    done
+    for name in a b; do
+        page $name upgrading "With the package" 3
+        check "$name runs the new frontend" runs_installed_program $name leasehold-frontend
+        settled
+    done
+    client_renews "after the upgrade"
+    judge_load
+
+    # Without LEASEHOLD_RESTART, all that runs is restarted, and nothing else is started.
+    bring_newer_package
+    for name in b c; do
+        page $name upgrading "With the package" 1
+        check "$name runs the new store node" runs_installed_program $name leasehold-store
+        settled
+    done
+    check "b runs the new frontend" runs_installed_program b leasehold-frontend
+    check "c runs none" test "$(main_pid c leasehold-frontend)" = 0
+}
+
+remove_package() {
+    local files='find /etc/leasehold /var/lib/leasehold-* -type f -exec sha256sum {} + | sort' kept
+    step "Removal, on the machine of the primary frontend"
+    start_load 45
+    client_renews "before the removal"
+    page a install "Remove it" 1
+    check "both services have stopped" on a '! systemctl is-active leasehold-store leasehold-frontend'
+    client_renews "without machine a"
+    kept=$(on a "$files")
+    page a install "Remove it" 2
+    check "the purge left data and files alone" test "$(on a "$files")" = "$kept"
+    check "the leases are among them" grep /var/lib/leasehold-store/ <<<"$kept"
+    judge_load
+    page a install "The package" 2
+    on a "systemctl enable --now leasehold-store leasehold-frontend"
+    settled
+    client_renews "with machine a back"
+}

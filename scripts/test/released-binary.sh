@@ -1,0 +1,33 @@
+#!/usr/bin/env bash
+# Builds the binary of a release from its commit, once, and prints its path. With --check, only reports whether it could.
+# Usage: scripts/test/released-binary.sh first|latest [--check]
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+case ${1:-} in
+first) commit=9e2b606 ;;
+latest) commit=5c2a961c ;;
+*) echo "usage: $0 first|latest [--check]" >&2 && exit 2 ;;
+esac
+git cat-file -e "$commit^{commit}" 2>/dev/null ||
+    { echo "needs commit $commit: use a full clone, or run \`git fetch --unshallow\`" >&2 && exit 1; }
+[ "${2:-}" != --check ] || exit 0
+
+# A binary that is to run on another machine needs ROCKSDB_PROFILE=release.
+library=$(scripts/build/rocksdb.sh "${ROCKSDB_PROFILE:-debug}")
+directory=${XDG_CACHE_HOME:-$HOME/.cache}/leasehold/released/$commit-$(cksum <<<"$library" | cut -d' ' -f1)
+mkdir -p "$directory"
+exec 9>"$directory/lock"
+flock 9
+if [ ! -x "$directory/leasehold" ]; then
+    mkdir -p "$directory/source"
+    git archive "$commit" | tar -x -C "$directory/source"
+    cd "$directory/source"
+    export ROCKSDB_LIB_DIR=${library%/*} CARGO_INCREMENTAL=0
+    [[ $library = *.so ]] || export ROCKSDB_STATIC=1
+    # The tests put little load on it, so it is not optimised.
+    cargo rustc --locked --package leasehold --bin leasehold --target-dir target --config profile.dev.debug=false \
+        --config profile.dev.debug-assertions=false -- "-Clink-arg=-Wl,-rpath,$ROCKSDB_LIB_DIR" >&2 9>&-
+    mv target/debug/leasehold "$directory/"
+    rm -rf "$directory/source"
+fi
+echo "$directory/leasehold"

@@ -1,0 +1,81 @@
+#!/usr/bin/env bash
+# The requirements by id (FO-…, SV-…, PD-…, OP-…, SEC-…, DN-…, LQ-…) and the tests that show them, found by the tests' names.
+# Prints a table and its counts; `check`: only what is missing, and fails if anything is; `results`: with how each went in
+# the last `make test test-system`, and fails unless all passed. After the mode, areas may be named:
+# `scripts/test/requirements.sh results SV PD`.
+# A test shows a requirement when its function's name holds its id, as in `fo_211_of_two_clients…`; several ids may
+# stand in one name.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+
+# Area, number and disposition of each id in the tables of docs/requirements.md. `replaced`: the last column names another
+# mechanism that serves it here, and the test shows that.
+ids=$(awk -F ' *[|] *' '/^## Other ids/ { exit }
+    $2 ~ /^[A-Z]+-[0-9]+$/ { split($2, id, "-"); print id[1], id[2], $5 == "" ? "kept" : "replaced" }' docs/requirements.md)
+[ -n "$ids" ] || { echo "docs/requirements.md has no ids" >&2 && exit 1; }
+
+mode=table
+case "${1:-}" in check | results) mode=$1 && shift ;; esac
+areas=("$@")
+[ ${#areas[@]} -gt 0 ] || areas=(FO SV PD OP SEC DN LQ)
+
+names=$(grep -rhoE --include='*.rs' 'fn [a-z0-9_]*(fo|sv|pd|op|sec|dn|lq)_[0-9]{2,3}[a-z0-9_]*' proto store frontend cluster tests | sed 's/^fn //' | sort -u)
+# What ran, and what failed.
+ran='' failed=''
+if [ "$mode" = results ]; then
+    with_result() { sed -nE "s/^test (.*::)?([a-z0-9_]+) \.\.\. ($1).*/\2/p" "${CARGO_TARGET_DIR:-target}"/test-logs/*/*.out; }
+    ran=$(with_result 'ok|FAILED')
+    failed=$(with_result FAILED)
+fi
+missing=0 not_passed=0
+result() { # tests
+    local name words=passed
+    for name in $1; do
+        if grep -qxF "$name" <<<"$failed"; then
+            words="FAILED: $name"
+        elif ! grep -qxF "$name" <<<"$ran"; then
+            # These run on demand: `make bench-parts`, `make nemesis`.
+            ! grep -rqw "fn $name" tests/tests/integration/on_demand || continue
+            words="NOT RUN: $name"
+        fi
+    done
+    printf ' %s |' "$words"
+    [ "$words" = passed ]
+}
+row() { # area, number, disposition
+    local tests
+    tests=$(grep -E "(^|_)${1,,}_$2(_|\$)" <<<"$names" || true)
+    if [ -z "$tests" ]; then
+        missing=$((missing + 1))
+        echo "$1-$2 ($3): no test names it" >&2
+    fi
+    [ "$mode" != check ] || return 0
+    printf '| %s-%s | %s | %s |' "$1" "$2" "$3" "$(printf '%s' "$tests" | tr '\n' ' ' | sed 's/ *$//; s/ /<br>/g')"
+    [ "$mode" != results ] || result "$tests" || not_passed=$((not_passed + 1))
+    echo
+}
+case "$mode" in
+results) printf '| id | disposition | tests | result |\n| --- | --- | --- | --- |\n' ;;
+table) printf '| id | disposition | tests |\n| --- | --- | --- |\n' ;;
+esac
+counts=()
+for area in "${areas[@]}"; do
+    rows=0 before=$missing
+    for disposition in kept replaced; do
+        for number in $(awk -v area="$area" -v disposition="$disposition" '$1 == area && $3 == disposition { print $2 }' <<<"$ids"); do
+            row "$area" "$number" "$disposition"
+            rows=$((rows + 1))
+        done
+    done
+    counts+=("$area: $rows requirements, $((missing - before)) without a test")
+done
+[ "$mode" = check ] || printf '\n'
+[ "$mode" = check ] || printf '%s\n' "${counts[@]}"
+if [ "$missing" -gt 0 ]; then
+    echo "$missing requirements without a test" >&2
+    [ "$mode" != check ] || exit 1
+fi
+if [ "$not_passed" -gt 0 ]; then
+    echo "$not_passed requirements with a test that did not pass" >&2
+    exit 1
+fi

@@ -1,0 +1,63 @@
+#!/usr/bin/env bash
+# Runs a tier of tests that make has compiled, and prints a summary. Each step's output is kept in target/test-logs.
+# Usage: scripts/test/run.sh quick|system
+set -uo pipefail
+cd "$(dirname "$0")/../.." || exit
+tier=${1:-}
+[[ $tier = quick || $tier = system ]] || { echo "usage: $0 quick|system" >&2 && exit 2; }
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+logs=$target/test-logs/$tier
+rm -rf "$logs"
+mkdir -p "$logs"
+trap 'kill $(jobs -p) $(cat "$logs"/*.pid 2>/dev/null) 2>/dev/null; exit 130' INT TERM HUP
+
+cargo_test=(cargo test --locked --no-fail-fast --tests --)
+# Most tests wait for timers, so more of them run than there are cores.
+export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) < 10 ? $(nproc) + 3 : 12))}
+ulimit -Sn "$(ulimit -Hn)"
+
+# Runs a command, or records it as skipped if $missing gives a reason.
+step() { # name, description, command...
+    local log=$logs/$1 began=$SECONDS result=ok
+    if [ -n "${missing:-}" ]; then echo "$1: $missing" >"$log.skipped" && return; fi
+    echo "==> $1: $2"
+    # timeout passes signals on to everything that the command has started.
+    timeout --verbose 40m "${@:3}" </dev/null >"$log.out" 2>"$log.err" &
+    echo $! >"$log.pid"
+    wait $! || { result=FAILED && touch "$log.failed"; }
+    rm "$log.pid"
+    echo "    $1: $result after $((SECONDS - began)) s"
+}
+
+quick() {
+    step simulation "both cores under simulated faults (about 2 minutes)" "${cargo_test[@]}" simulation:: model:: &
+    step tests "unit tests, then real processes on loopback (about 4 minutes)" "${cargo_test[@]}" --skip simulation:: --skip model::
+    wait
+}
+
+system() {
+    local ignored=("${cargo_test[@]}" --ignored --skip on_demand) binary=$target/debug/leasehold root='' history
+    local long=(simulation:: sabotage:: model::) idle=(chrt --idle 0)
+    unshare --net --mount true 2>/dev/null || root="needs root and network namespaces"
+    history=$(scripts/test/released-binary.sh latest --check 2>&1)
+    rm -rf "$target/test-tables"
+    # These only compute, and use the time in which the others wait.
+    {
+        missing=$history step release "building the latest release, in the background" "${idle[@]}" scripts/test/released-binary.sh latest
+        step fuzz-build "building the fuzz targets, in the background" "${idle[@]}" scripts/test/fuzz.sh build
+        step simulation "more seeds, sabotage and the model, in the background" "${idle[@]}" "${ignored[@]}" "${long[@]}"
+    } &
+    missing=$root step namespaces "real clients, relays, DNS servers and disks (about 6 minutes)" \
+        "${ignored[@]}" --test-threads 3 --skip timing:: --skip upgrade:: "${long[@]/#/--skip=}"
+    missing=$root step timing "how long clients wait in each failure (about 7 minutes)" "${ignored[@]}" --test-threads 1 timing::
+    missing=$root step manual "the commands of the manual (about a minute)" scripts/test/manual.sh "$binary"
+    missing=$root step setup "detection of missing packages" scripts/test/setup.sh
+    step browser "the console in Chromium (about 2 minutes)" env LEASEHOLD="$binary" npm --prefix cluster/console test
+    wait
+    missing=$history step upgrade "from the latest release (about a minute)" "${ignored[@]}" --test-threads 1 upgrade::
+    step fuzz "each target for 20 seconds" scripts/test/fuzz.sh 20
+    cat "$target"/test-tables/*.table "$logs/fuzz.out" 2>/dev/null
+}
+
+"$tier"
+scripts/test/summary.sh "$logs" "$SECONDS"

@@ -1,0 +1,96 @@
+//! The result of a run: counters of important events, and failures.
+
+use super::counts::Counts;
+use std::fmt;
+use std::time::Duration;
+
+/// One or more runs without a violation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Report {
+    /// How many runs this report covers.
+    pub seeds: u64,
+    /// Events handled.
+    pub steps: u64,
+    /// Simulated time.
+    pub simulated: Duration,
+    /// A hash of the kind and time of every event; equal for equal runs.
+    pub fingerprint: u64,
+    /// A hash of everything that clients were given and the store committed. It stays the same if code is only moved
+    /// or renamed.
+    pub digest: u64,
+    /// The counters.
+    pub counts: Counts,
+}
+
+impl Report {
+    /// A report without any run.
+    #[must_use]
+    pub fn empty() -> Self {
+        Self {
+            seeds: 0,
+            steps: 0,
+            simulated: Duration::ZERO,
+            fingerprint: 0,
+            digest: 0,
+            counts: Counts::default(),
+        }
+    }
+
+    /// Adds another run.
+    pub fn add(&mut self, other: &Self) {
+        self.seeds += other.seeds;
+        self.steps += other.steps;
+        self.simulated += other.simulated;
+        self.fingerprint ^= other.fingerprint;
+        self.digest = self.digest.wrapping_add(other.digest);
+        self.counts.add(&other.counts);
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let hours = self.simulated.as_secs_f64() / 3600.0;
+        writeln!(
+            f,
+            "{} seeds, {} steps, {hours:.1} simulated hours, digest {:016x}",
+            self.seeds, self.steps, self.digest
+        )?;
+        self.counts.fmt(f)
+    }
+}
+
+/// The kind of a violation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// Two clients had one address: docs/design.md#what-the-rules-guarantee.
+    Safety,
+    /// A client that kept renewing lost its lease, or got none where there was room.
+    Stability,
+    /// A rule of the cores was broken, but no client was harmed yet.
+    Rule,
+}
+
+/// A run with a violation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Failure {
+    /// The seed. Set `LEASEHOLD_SIM_SEED` to it to run it again.
+    pub seed: u64,
+    /// True time of the violation.
+    pub at: Duration,
+    /// What kind of thing was violated.
+    pub kind: Kind,
+    /// What was violated.
+    pub violation: String,
+    /// The events that led to it, oldest first.
+    pub trace: Vec<String>,
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for line in &self.trace {
+            writeln!(f, "{line}")?;
+        }
+        writeln!(f, "seed {} at {:.6} s: {}", self.seed, self.at.as_secs_f64(), self.violation)?;
+        write!(f, "again: LEASEHOLD_SIM_SEED={} cargo test --test sim simulation::no_address", self.seed)
+    }
+}

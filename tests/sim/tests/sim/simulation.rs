@@ -1,0 +1,183 @@
+//! The deterministic simulation: many seeds with crashes, partitions and loss, judged by what Replies promised. Also
+//! sabotage, which the judge must find.
+//!
+//! `LEASEHOLD_SIM_SEED=n` runs one seed and prints its trace if it fails. `LEASEHOLD_SIM_SEEDS=n` runs `n` seeds.
+
+use std::ops::Range;
+
+use leasehold_sim::sim::{Counts, Flavour, Plan, Sabotage, run, run_all};
+
+/// The seeds of `make test`.
+const SEEDS: Range<u64> = 0..100;
+/// The seeds that `make test-system` adds.
+const MORE_SEEDS: Range<u64> = 100..420;
+/// The most second leases (R9) for every 100 leases, over many seeds.
+const SECOND_LEASES_PERCENT_MAX: u64 = 8;
+/// If at least this many seeds run, every service of a link must have been used.
+const SEEDS_SHOW_ALL: u64 = 100;
+/// The default number of seeds in which operators end leases: two of each kind of network.
+const QUARANTINE_SEEDS: u64 = 30;
+/// Within this many seeds, a sabotage must be found.
+const SABOTAGE_SEEDS: u64 = 40;
+
+fn number(variable: &str) -> Option<u64> {
+    std::env::var(variable).ok().map(|text| text.parse().expect("a number of seeds or a seed"))
+}
+
+/// Runs these seeds, or those that the environment asks for. Returns their number and what they covered.
+fn all_pass(name: &str, seeds: Range<u64>, plan: impl Fn(u64) -> Plan + Sync) -> (u64, Counts) {
+    let (first, count) = match number("LEASEHOLD_SIM_SEED") {
+        Some(seed) => (seed, 1),
+        None => (seeds.start, number("LEASEHOLD_SIM_SEEDS").unwrap_or(seeds.end - seeds.start)),
+    };
+    let (total, failures) = run_all(first, plan, |seed| seed < first + count);
+    println!("{name}: {total}");
+    for failure in &failures {
+        println!("seed {} at {:?}: {}", failure.seed, failure.at, failure.violation);
+    }
+    if let Some(failure) = failures.first() {
+        panic!("{failure}");
+    }
+    (count, total.counts)
+}
+
+#[test]
+fn no_address_has_two_owners_whatever_breaks() {
+    simulate(SEEDS);
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn no_address_has_two_owners_with_more_seeds() {
+    simulate(MORE_SEEDS);
+}
+
+fn simulate(seeds: Range<u64>) {
+    let (seeds, counts) = all_pass("simulation", seeds, Plan::draw);
+    if seeds >= SEEDS_SHOW_ALL {
+        what_links_offer_was_used(&counts);
+        let (second, all) = (counts.conflicts_two_addresses, counts.leases);
+        assert!(second * 100 <= all * SECOND_LEASES_PERCENT_MAX, "{second} second leases for {all} leases");
+    }
+}
+
+#[test]
+fn no_address_has_two_owners_when_operators_end_leases_and_order_quarantines() {
+    let (seeds, counts) =
+        all_pass("quarantines", 0..QUARANTINE_SEEDS, |seed| Plan::draw(seed).with_quarantines());
+    if seeds >= QUARANTINE_SEEDS {
+        all_were_seen(&[
+            ("leases ended", counts.leases_ended),
+            ("quarantines", counts.quarantines),
+            ("quarantines served", counts.quarantines_served),
+            ("quarantines lifted", counts.quarantines_lifted),
+            ("orders refused", counts.lease_orders_refused),
+            ("withdrawn by order", counts.withdrawn_by_order),
+            ("reused after an order", counts.reused_after_an_order),
+        ]);
+    }
+}
+
+/// Checks that address registration (SV-381), Reconfigure (SV-401 to SV-407), fixed leases (R10), imports, forgetting and
+/// `[auto]` were used.
+fn what_links_offer_was_used(counts: &Counts) {
+    let figures = [
+        ("registrations made", counts.registrations_made),
+        ("registrations refreshed", counts.registrations_refreshed),
+        ("registrations ended", counts.registrations_ended),
+        ("registrations taken over", counts.registrations_taken_over),
+        ("registrations refused by the store", counts.registrations_refused),
+        (
+            "registrations of leased addresses",
+            counts.discards.get("registration_leased").copied().unwrap_or(0),
+        ),
+        ("orders", counts.reconfigure_orders),
+        ("Reconfigures sent", counts.reconfigures_sent),
+        ("Reconfigures verified", counts.reconfigures_verified),
+        ("Reconfigures repeated", counts.reconfigures_repeated),
+        ("Reconfigures answered", counts.reconfigures_answered),
+        ("Information-requests asked for", counts.informed_when_asked),
+        ("keys taken", counts.keys_taken),
+        ("leases forgotten", counts.leases_forgotten),
+        ("ranges replaced", counts.ranges_replaced),
+        ("steps of [auto]", counts.auto_steps),
+        ("waits ended early", counts.waits_ended_early),
+        ("hosts stored", counts.hosts_stored),
+        ("host files", counts.host_files),
+        ("reservations", counts.reservations),
+        ("reserved outside pools", counts.reserved_outside_pools),
+        ("reserved in another length", counts.reserved_in_another_length),
+        ("reserved for the holder", counts.reserved_for_the_holder),
+        ("reserved against the holder", counts.reserved_against_the_holder),
+        ("reservations passed on", counts.reservations_passed_on),
+        ("reservations ended", counts.reservations_ended),
+        ("reservations restored", counts.reservations_restored),
+        ("ports claimed", counts.ports_claimed),
+        ("ports handed over", counts.ports_handed_over),
+        ("ports claimed back", counts.ports_claimed_back),
+        ("fixed promises", counts.fixed_promises),
+        ("fixed held in the end", counts.fixed_held_in_the_end),
+        ("withdrawn for reservations", counts.withdrawn_for_reservations),
+        ("imported", counts.imported),
+        ("imported fixed", counts.imported_fixed),
+        ("imports refused", counts.imports_refused),
+    ];
+    all_were_seen(&figures);
+}
+
+fn all_were_seen(figures: &[(&str, u64)]) {
+    let missing: Vec<&str> = figures.iter().filter(|(_, count)| *count == 0).map(|(name, _)| *name).collect();
+    assert!(missing.is_empty(), "nothing was seen of: {missing:?}");
+}
+
+#[test]
+fn the_same_seed_is_the_same_run() {
+    for seed in 0..3 {
+        let plan = Plan::draw(seed);
+        let [first, second] = [(); 2].map(|()| run(&plan).unwrap_or_else(|failure| panic!("{failure}")));
+        assert_eq!(first, second, "seed {seed}");
+    }
+}
+
+#[test]
+fn without_faults_nobody_loses_a_lease() {
+    for (seed, flavour) in (100..).zip(Flavour::ALL) {
+        let report = run(&Plan::of(seed, flavour, Sabotage::None).with_services().without_faults())
+            .unwrap_or_else(|f| panic!("{f}"));
+        let enough = if flavour == Flavour::Single { 20 } else { 100 };
+        assert!(report.counts.renewals > enough, "{flavour:?}: {report}");
+        // Where any partner may answer, both can assign a lease even without a fault (R9).
+        let second_leases_max = if flavour == Flavour::Any { report.counts.leases } else { 0 };
+        assert!(report.counts.conflicts_two_addresses <= second_leases_max, "{flavour:?}: {report}");
+        assert_eq!(report.counts.lost_by_silence, 0, "{flavour:?}");
+    }
+}
+
+/// Runs seeds until the judge finds an address with two owners.
+fn two_owners_are_found(flavour: Flavour, sabotage: Sabotage) {
+    let failure = (0..SABOTAGE_SEEDS)
+        .find_map(|seed| run(&Plan::of(seed, flavour, sabotage)).err())
+        .unwrap_or_else(|| panic!("{sabotage:?} was not found in {SABOTAGE_SEEDS} seeds"));
+    println!("{sabotage:?}: seed {} at {:?}: {}", failure.seed, failure.at, failure.violation);
+    assert!(failure.violation.contains("was promised to client"), "{failure}");
+}
+
+#[test]
+fn the_judge_finds_a_frontend_whose_clock_is_far_outside_rho() {
+    two_owners_are_found(Flavour::Scarce, Sabotage::SlowFrontendClock);
+}
+
+#[test]
+fn the_judge_finds_clients_that_hold_leases_for_longer_than_promised() {
+    two_owners_are_found(Flavour::Scarce, Sabotage::SlowClientClocks);
+}
+
+#[test]
+fn the_judge_finds_a_frontend_that_leases_what_it_does_not_own() {
+    two_owners_are_found(Flavour::Roomy, Sabotage::RogueFrontend);
+}
+
+#[test]
+fn the_judge_finds_a_store_that_loses_committed_entries() {
+    two_owners_are_found(Flavour::Scarce, Sabotage::ForgetfulStore);
+}

@@ -1,0 +1,33 @@
+//! Integration tests with real processes.
+//!
+//! `make test` runs those that need only loopback. The others are marked `#[ignore]` with the reason, and
+//! `make test-system` runs them. See CONTRIBUTING.md.
+
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
+
+mod api;
+mod backup;
+mod budget;
+mod certificates;
+mod command_line;
+mod demo;
+mod disks;
+mod doctor;
+mod growing;
+mod history;
+mod hosts;
+mod late_majority;
+mod logs;
+mod monitoring;
+mod on_demand;
+mod process;
+mod refounding;
+mod released;
+mod rotation;
+mod site;
+mod system;
+mod terminal;
+mod timing;
+mod trace;
+mod upgrade;
+mod versions;

@@ -1,0 +1,7 @@
+//! Third-party clients, relays and servers in network namespaces. These tests mostly wait, so several run at once.
+
+mod clients;
+mod differential;
+mod interop;
+mod moving;
+mod neighbours;

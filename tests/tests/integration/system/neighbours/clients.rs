@@ -1,0 +1,165 @@
+//! Numbered clients behind one relay. Each has an address, a prefix and a name.
+
+use std::collections::BTreeMap;
+use std::net::{Ipv6Addr, UdpSocket};
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use leasehold_frontend::codec::reply::{ServerMessage, unwrap_relay_reply};
+use leasehold_frontend::codec::wire::msg;
+use leasehold_tests::moving::clients::option;
+use leasehold_tests::netns::{Lab, Node, Side};
+
+use super::PATIENCE;
+
+/// The most messages without an answer.
+const WINDOW: usize = 50;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Client {
+    pub(crate) name: String,
+    /// The flags of its Client FQDN.
+    pub(crate) flags: u8,
+    pub(crate) address: Option<Ipv6Addr>,
+    pub(crate) prefix: Option<Ipv6Addr>,
+    server: Vec<u8>,
+}
+
+pub(crate) struct Clients<'lab> {
+    lab: &'lab Lab,
+    socket: UdpSocket,
+    pub(crate) all: BTreeMap<u16, Client>,
+    pub(crate) link_address: Ipv6Addr,
+    /// The frontends to which the relay sends.
+    pub(crate) sides: Vec<Side>,
+    /// Is part of each transaction id, so that a late answer is not taken for another message's.
+    round: u8,
+}
+
+fn duid(number: u16) -> Vec<u8> {
+    [&[0, 3, 0, 1, 2, 0, 0, 0][..], &number.to_be_bytes()].concat()
+}
+
+impl<'lab> Clients<'lab> {
+    pub(crate) fn new(lab: &'lab Lab) -> Result<Self> {
+        let socket = lab.inside(Node::Relay, || UdpSocket::bind("[2001:db8:1::9]:547"))??;
+        socket.set_read_timeout(Some(Duration::from_secs(1)))?;
+        Ok(Self {
+            lab,
+            socket,
+            all: BTreeMap::new(),
+            link_address: lab.relay_link_address(),
+            sides: vec![Side::A, Side::B],
+            round: 0,
+        })
+    }
+
+    pub(crate) fn come(&mut self, numbers: Range<u16>) -> Result<()> {
+        for number in numbers.clone() {
+            self.all.insert(number, Client { name: format!("pc{number}"), flags: 1, ..Client::default() });
+        }
+        self.obtain(&numbers.collect::<Vec<_>>())
+    }
+
+    fn obtain(&mut self, numbers: &[u16]) -> Result<()> {
+        self.ask(msg::SOLICIT, numbers)?;
+        self.ask(msg::REQUEST, numbers)?;
+        ensure!(self.lacking().is_empty(), "without leases: {:?}", self.lacking());
+        Ok(())
+    }
+
+    fn lacking(&self) -> Vec<u16> {
+        let lacking = self.all.iter().filter(|(_, client)| client.address.and(client.prefix).is_none());
+        lacking.map(|(number, _)| *number).collect()
+    }
+
+    pub(crate) fn renew(&mut self, numbers: Range<u16>, change: impl Fn(&mut Client)) -> Result<()> {
+        self.all.range_mut(numbers.clone()).for_each(|(_, client)| change(client));
+        self.ask(msg::RENEW, &numbers.collect::<Vec<_>>())
+    }
+
+    /// All rebind. Those whose leases a crash has lost begin anew.
+    pub(crate) fn rebind(&mut self) -> Result<()> {
+        self.ask(msg::REBIND, &self.all.keys().copied().collect::<Vec<_>>())?;
+        self.obtain(&self.lacking())
+    }
+
+    pub(crate) fn leave(&mut self, numbers: Range<u16>) -> Result<()> {
+        self.ask(msg::RELEASE, &numbers.clone().collect::<Vec<_>>())?;
+        self.all.retain(|number, _| !numbers.contains(number));
+        Ok(())
+    }
+
+    fn message(&self, kind: u8, number: u16, elapsed: Duration) -> Vec<u8> {
+        let client = &self.all[&number];
+        let ia =
+            |code, inner: Option<Vec<u8>>| option(code, &[vec![0; 12], inner.unwrap_or_default()].concat());
+        let name =
+            [&[client.flags, u8::try_from(client.name.len()).unwrap()], client.name.as_bytes()].concat();
+        let names_server = !matches!(kind, msg::SOLICIT | msg::REBIND);
+        let message = [
+            [&[kind, self.round][..], &number.to_be_bytes()].concat(),
+            option(1, &duid(number)),
+            if names_server { option(2, &client.server) } else { Vec::new() },
+            option(8, &u16::try_from(elapsed.as_millis() / 10).unwrap().to_be_bytes()),
+            option(6, &[0, 39]),
+            option(39, &name),
+            ia(3, client.address.map(|address| option(5, &[&address.octets()[..], &[0; 8]].concat()))),
+            ia(25, client.prefix.map(|prefix| option(26, &[&[0; 8][..], &[56], &prefix.octets()].concat()))),
+        ];
+        let relay = [
+            vec![msg::RELAY_FORWARD, 0],
+            self.link_address.octets().into(),
+            Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 1, number).octets().into(),
+            option(53, b"\0\x03\0\x01relay1"),
+            option(37, format!("\0\0\0\x09port{}", number % 10).as_bytes()),
+            option(9, &message.concat()),
+        ];
+        relay.concat()
+    }
+
+    /// Sends each client's message until it is answered, and keeps what the first answer gives.
+    fn ask(&mut self, kind: u8, numbers: &[u16]) -> Result<()> {
+        self.round = self.round.wrapping_add(1);
+        let mut buffer = [0; 2048];
+        for mut left in numbers.chunks(WINDOW).map(<[u16]>::to_vec) {
+            let began = Instant::now();
+            while !left.is_empty() {
+                ensure!(began.elapsed() < PATIENCE, "messages of type {kind} get no answer: {left:?}");
+                for (number, side) in
+                    left.iter().flat_map(|number| self.sides.iter().map(|side| (*number, *side)))
+                {
+                    self.socket.send_to(
+                        &self.message(kind, number, began.elapsed()),
+                        (self.lab.near_address(side), 547),
+                    )?;
+                }
+                while let Some(len) = (!left.is_empty()).then(|| self.socket.recv(&mut buffer).ok()).flatten()
+                {
+                    let answer = ServerMessage::decode(unwrap_relay_reply(&buffer[..len])?.payload)?;
+                    let [round, number @ ..] = answer.transaction_id.0;
+                    let number = u16::from_be_bytes(number);
+                    if round == self.round && left.contains(&number) {
+                        left.retain(|other| *other != number);
+                        self.all.get_mut(&number).unwrap().take(&answer);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Client {
+    fn take(&mut self, answer: &ServerMessage<'_>) {
+        let given = |len_bits| {
+            let mut leases = answer.ias.iter().flat_map(|ia| ia.leases());
+            leases
+                .find(|lease| lease.valid_secs > 0 && lease.len_bits == len_bits)
+                .map(|lease| lease.bits.into())
+        };
+        (self.address, self.prefix) = (given(128), given(56));
+        self.server = answer.options.first(2).unwrap_or_default().to_vec();
+    }
+}

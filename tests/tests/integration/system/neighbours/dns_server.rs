@@ -1,0 +1,156 @@
+//! BIND, Knot and PowerDNS from Debian, set up as docs/dns.md says.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+
+use anyhow::Result;
+use leasehold_tests::debian;
+use leasehold_tests::interop::Added;
+use leasehold_tests::netns::{Lab, Node, Proc, wait_until};
+
+use super::{PATIENCE, command, file, in_folder};
+
+pub(crate) const SECRET: &str = "b25seSB0ZXN0cyBzaWduIHdpdGggdGhpcyBzZWNyZXQ=";
+const ZONES: [&str; 2] = ["dyn.example", "8.b.d.0.1.0.0.2.ip6.arpa"];
+
+const NETWORK: &str = r#"
+[names]
+domain = "dyn.example"
+update = "both"
+
+[[zone]]
+name = "dyn.example"
+servers = ["fd00:5::c"]
+key = "dhcp"
+
+[[zone]]
+name = "2001:db8::/32"
+servers = ["fd00:5::c"]
+key = "dhcp"
+"#;
+
+const BIND: &str = r#"
+options { directory "$LAB"; pid-file none; session-keyfile none; listen-on { none; }; listen-on-v6 { fd00:5::c; };
+          recursion no; notify no; dnssec-validation no; allow-transfer { any; }; };
+controls {};
+include "$LAB/dns.keys";
+zone "dyn.example" { type primary; file "dyn.example.zone"; update-policy { grant dhcp zonesub ANY; }; };
+zone "8.b.d.0.1.0.0.2.ip6.arpa" { type primary; file "8.b.d.0.1.0.0.2.ip6.arpa.zone"; update-policy { grant dhcp zonesub ANY; }; };
+"#;
+
+const KNOT: &str = "
+server:
+  rundir: $LAB
+  listen: fd00:5::c@53
+database:
+  storage: $LAB
+key:
+  - id: dhcp
+    algorithm: hmac-sha256
+    secret: SECRET
+acl:
+  - id: update
+    key: dhcp
+    action: update
+  - id: transfer
+    address: fd00:5::c
+    action: transfer
+template:
+  - id: default
+    storage: $LAB
+    acl: [update, transfer]
+    zonefile-sync: -1
+zone:
+  - domain: dyn.example
+  - domain: 8.b.d.0.1.0.0.2.ip6.arpa
+";
+
+const POWER_DNS: &str = "
+launch=gsqlite3
+module-dir=ROOT/usr/lib/ARCH-linux-gnu/pdns
+gsqlite3-database=$LAB/pdns.db
+gsqlite3-dnssec=yes
+local-address=fd00:5::c
+socket-dir=$LAB
+security-poll-suffix=
+disable-syslog=yes
+dnsupdate=yes
+allow-dnsupdate-from=fd00:5::/64
+allow-axfr-ips=fd00:5::c
+";
+
+pub(crate) struct DnsServer<'lab> {
+    lab: &'lab Lab,
+    words: Vec<OsString>,
+    pub(crate) running: Proc,
+}
+
+/// What a cluster needs in its files to update the server.
+pub(crate) fn added(lab: &Lab) -> Added {
+    let store = in_folder(lab, "[dns]\nkeys = \"$LAB/dns.keys\"");
+    Added { store, network: NETWORK.to_owned(), ..Added::default() }
+}
+
+/// Makes PowerDNS's database with the zones and the key.
+fn prepare_power_dns(lab: &Lab) -> Result<()> {
+    let server = debian::program("pdns_server")?;
+    let root = server.path().ancestors().nth(3).unwrap().display().to_string();
+    file(lab, "pdns.conf", &POWER_DNS.replace("ROOT", &root).replace("ARCH", std::env::consts::ARCH))?;
+    let load = "import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript(open(sys.argv[2]).read())";
+    let schema = format!("{root}/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql");
+    lab.run(Node::Core, &["/usr/bin/python3", "-c", load, &in_folder(lab, "$LAB/pdns.db"), &schema])?;
+    let of_zone = |zone| {
+        [format!("load-zone {zone} $LAB/{zone}.zone"), format!("set-meta {zone} TSIG-ALLOW-DNSUPDATE dhcp")]
+    };
+    for step in
+        ZONES.into_iter().flat_map(of_zone).chain([format!("import-tsig-key dhcp hmac-sha256 {SECRET}")])
+    {
+        lab.run(Node::Core, &command(lab, "pdnsutil", &format!("--config-dir=$LAB {step}"))?)?;
+    }
+    Ok(())
+}
+
+impl<'lab> DnsServer<'lab> {
+    pub(crate) fn start(lab: &'lab Lab, program: &str) -> Result<Self> {
+        file(
+            lab,
+            "dns.keys",
+            &format!("key \"dhcp\" {{\n\talgorithm hmac-sha256;\n\tsecret \"{SECRET}\";\n}};\n"),
+        )?;
+        for zone in ZONES {
+            let head =
+                "$TTL 600\n@ IN SOA ns.example. admin.example. 1 3600 600 86400 60\n@ IN NS ns.example.\n";
+            let own = if zone == ZONES[0] { "printer IN AAAA 2001:db8::631\n" } else { "" };
+            file(lab, &format!("{zone}.zone"), &format!("$ORIGIN {zone}.\n{head}{own}"))?;
+        }
+        let arguments = match program {
+            "named" => format!("-g -n 1 -c {}", file(lab, "named.conf", BIND)?),
+            "knotd" => format!("-c {}", file(lab, "knot.conf", &KNOT.replace("SECRET", SECRET))?),
+            _ => prepare_power_dns(lab).map(|()| "--config-dir=$LAB".to_owned())?,
+        };
+        let words = command(lab, program, &arguments)?;
+        let server = Self { lab, running: lab.spawn(Node::Core, &words)?, words };
+        wait_until("the zones", PATIENCE, || {
+            Ok(server.records().ok().filter(|records| !records.is_empty()))
+        })?;
+        Ok(server)
+    }
+
+    pub(crate) fn start_again(&mut self) -> Result<()> {
+        self.running = self.lab.spawn(Node::Core, &self.words)?;
+        Ok(())
+    }
+
+    /// The records of both zones as `NAME TYPE DATA`, a DHCID without its data.
+    pub(crate) fn records(&self) -> Result<BTreeSet<String>> {
+        let transfers = ZONES.map(|zone| format!("{zone} axfr")).join(" ");
+        let dig = command(self.lab, "dig", &format!("@fd00:5::c +noall +answer {transfers}"))?;
+        let record = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
+            [_, _, _, "SOA" | "NS", ..] => None,
+            [name, _, _, "DHCID", ..] => Some(format!("{name} DHCID")),
+            [name, _, "IN", kind, data] => Some(format!("{name} {kind} {data}")),
+            _ => Some(line.to_owned()),
+        };
+        Ok(self.lab.run(Node::Core, &dig)?.lines().filter_map(record).collect())
+    }
+}

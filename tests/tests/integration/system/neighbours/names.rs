@@ -1,0 +1,141 @@
+//! Names in real DNS servers.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result};
+use leasehold_proto::network::names::{FLAG_N, reverse_name};
+use leasehold_tests::interop::Deployment;
+use leasehold_tests::netns::{Lab, Node, Place, Side, in_lab, wait_until};
+
+use super::clients::Clients;
+use super::dns_server::{DnsServer, SECRET, added};
+use super::{PATIENCE, cluster, command, file, in_folder, machine};
+
+/// The operator's own record, which a client asks for.
+const PRINTER: &str = "printer.dyn.example. AAAA 2001:db8::631";
+
+fn wait_for_records(dns: &DnsServer<'_>, clients: &Clients<'_>, program: &str) -> Result<()> {
+    let mut wanted = BTreeSet::from([PRINTER.to_owned()]);
+    for client in clients.all.values().filter(|client| client.flags != FLAG_N && client.name != "printer") {
+        let (name, address) = (format!("{}.dyn.example.", client.name), client.address.unwrap());
+        let ptr = format!("{}. PTR {name}", reverse_name(address.to_bits(), 32));
+        wanted.extend([format!("{name} AAAA {address}"), format!("{name} DHCID"), ptr]);
+    }
+    let (began, mut wrong) = (Instant::now(), Vec::new());
+    wait_until("the zones to be right", PATIENCE, || {
+        std::thread::sleep(Duration::from_millis(500));
+        wrong = dns.records().unwrap_or_default().symmetric_difference(&wanted).cloned().collect();
+        Ok(wrong.is_empty().then_some(()))
+    })
+    .with_context(|| {
+        format!("{} are missing or left over: {:#?}", wrong.len(), &wrong[..wrong.len().min(20)])
+    })?;
+    println!("{program}: {} records, none wrong or left over, after {:.1?}", wanted.len(), began.elapsed());
+    Ok(())
+}
+
+fn crash_frontends(cluster: &mut Deployment<'_>, clients: &mut Clients<'_>) -> Result<()> {
+    let frontends = [Side::A, Side::B].map(Node::Frontend);
+    frontends.into_iter().try_for_each(|node| cluster.kill_node(node))?;
+    frontends.into_iter().try_for_each(|node| cluster.run(node))?;
+    cluster.wait_serving(&[Side::A, Side::B])?;
+    clients.rebind()
+}
+
+fn names_follow_a_thousand_clients(lab: &Lab, program: &str) -> Result<()> {
+    let mut dns = DnsServer::start(lab, program)?;
+    let (mut cluster, mut clients) = (cluster(lab, added(lab))?, Clients::new(lab)?);
+    clients.come(0..1000)?;
+    crash_frontends(&mut cluster, &mut clients)?;
+    wait_for_records(&dns, &clients, program)?;
+
+    clients.renew(0..300, |client| client.name += "-a")?;
+    dns.running.kill()?;
+    clients.renew(200..500, |client| client.name += "-b")?;
+    clients.renew(500..550, |client| client.flags = FLAG_N)?;
+    clients.renew(550..551, |client| client.name = "printer".to_owned())?;
+    crash_frontends(&mut cluster, &mut clients)?;
+    clients.leave(800..1000)?;
+    cluster.move_leader()?;
+    dns.start_again()?;
+    clients.renew(400..500, |client| client.name += "-c")?;
+    cluster.move_leader()?;
+    wait_for_records(&dns, &clients, program)?;
+
+    clients.leave(0..800)?;
+    wait_for_records(&dns, &clients, program)
+}
+
+#[test]
+#[ignore = "needs root"]
+fn dn_08_dn_09_dn_10_dn_11_dn_13_dn_14_names_are_right_in_bind_after_crashes() -> Result<()> {
+    in_lab("names in BIND", |lab| names_follow_a_thousand_clients(lab, "named"))
+}
+
+#[test]
+#[ignore = "needs root"]
+fn names_are_right_in_knot_after_crashes() -> Result<()> {
+    in_lab("names in Knot", |lab| names_follow_a_thousand_clients(lab, "knotd"))
+}
+
+#[test]
+#[ignore = "needs root"]
+fn names_are_right_in_power_dns_after_crashes() -> Result<()> {
+    in_lab("names in PowerDNS", |lab| names_follow_a_thousand_clients(lab, "pdns_server"))
+}
+
+const KEA: &str = r#"{ "Dhcp4": {
+  "interfaces-config": { "interfaces": ["up0"] },
+  "lease-database": { "type": "memfile", "persist": false },
+  "dhcp-ddns": { "enable-updates": true },
+  "subnet4": [{ "id": 1, "subnet": "192.0.2.0/24", "pools": [{ "pool": "192.0.2.10 - 192.0.2.10" }] }] } }"#;
+
+const D2: &str = r#"{ "DhcpDdns": {
+  "tsig-keys": [{ "name": "dhcp", "algorithm": "HMAC-SHA256", "secret": "SECRET" }],
+  "forward-ddns": { "ddns-domains": [
+    { "name": "dyn.example.", "key-name": "dhcp", "dns-servers": [{ "ip-address": "fd00:5::c" }] }] } } }"#;
+
+#[test]
+#[ignore = "needs root"]
+fn fo_114_dn_06_dhclient_has_one_name_for_its_leases_from_kea_and_from_here() -> Result<()> {
+    in_lab("a name shared with Kea's D2", |lab| {
+        let dns = DnsServer::start(lab, "named")?;
+        let (_cluster, kea, client) =
+            (cluster(lab, added(lab))?, machine(lab)?, lab.add_client(Place::Direct)?);
+        lab.run(kea, &["ip", "address", "add", "192.0.2.1/24", "dev", "up0"])?;
+        let start = |program, config: &str, ready| {
+            let folders = ["env", "KEA_PIDFILE_DIR=$LAB", "KEA_LOCKFILE_DIR=$LAB"]
+                .map(|word| in_folder(lab, word).into());
+            let words = command(lab, program, &format!("-c {}", file(lab, program, config)?))?;
+            let mut running = lab.spawn(kea, &[folders.to_vec(), words].concat())?;
+            running.wait_output(ready, PATIENCE).map(|()| running)
+        };
+        let _d2 = start("kea-dhcp-ddns", &D2.replace("SECRET", SECRET), "DHCP_DDNS_STARTED")?;
+        let _kea = start("kea-dhcp4", KEA, "DHCP4_STARTED")?;
+        let config =
+            "send fqdn.fqdn \"laptop.dyn.example.\";\nsend fqdn.encoded on;\nsend fqdn.server-update on;\n";
+        file(lab, "dhclient.conf", &format!("{config}lease-id-format hex;\n"))?;
+        file(lab, "leases-4", "").and(file(lab, "leases-6", ""))?;
+        let dhclient = |family, how| {
+            let files = format!("-cf $LAB/dhclient.conf -lf $LAB/leases{family} --no-pid -sf /bin/true");
+            lab.spawn(client, &command(lab, "dhclient", &format!("{family} {how} -d -D LL {files} eth0"))?)
+        };
+        let wait_for = |kinds: &[&str]| {
+            wait_until(&format!("the records {kinds:?}"), PATIENCE, || {
+                let records = dns.records()?;
+                let of_name = records.iter().filter_map(|record| record.strip_prefix("laptop.dyn.example. "));
+                Ok(of_name.filter_map(|rest| rest.split(' ').next()).eq(kinds.iter().copied()).then_some(()))
+            })
+        };
+        // With `-i`, it uses its DUID in DHCPv4 too (RFC 4361).
+        let _v4 = dhclient("-4", "-i")?;
+        wait_for(&["A", "DHCID"])?;
+        let mut v6 = dhclient("-6", "-N")?;
+        wait_for(&["A", "AAAA", "DHCID"])?;
+        v6.wait_output("Bound to lease", PATIENCE)?;
+        v6.kill()?;
+        dhclient("-6", "-r")?.wait_exit(PATIENCE)?;
+        wait_for(&["A", "DHCID"])
+    })
+}

@@ -1,0 +1,497 @@
+//! The failure table: failures of real processes in network namespaces, with real and generated clients at work.
+//!
+//! Each test makes one line of `test-tables/failures.table` in cargo's target folder. `failures::course` has the checks
+//! that apply to every failure. The longest waits allowed are about five times the goal, for slow machines.
+
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs;
+use std::net::Ipv6Addr;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use leasehold_proto::words::Prefix;
+use leasehold_tests::debian;
+use leasehold_tests::disks::Disks;
+use leasehold_tests::failures::course::{Failure, judge};
+use leasehold_tests::failures::site::{Site, now, setup};
+use leasehold_tests::interop::{Deployment, Setup};
+use leasehold_tests::netns::{Lab, Node, Side, wait_until};
+use nix::sys::signal::Signal;
+
+/// The frontend that serves: the primary in hot standby.
+const SERVING: Node = Node::Frontend(Side::A);
+const PARTNER: Node = Node::Frontend(Side::B);
+const FRONTENDS: [Node; 2] = [SERVING, PARTNER];
+const STORES: [Node; 3] = [Node::Store(1), Node::Store(2), Node::Store(3)];
+
+/// How long most failures last: enough to notice a dead frontend, elect a leader, and repeat a Solicit.
+const LASTING: Duration = Duration::from_secs(5);
+/// Longer than it takes until a client repeats a Renew (RFC 9915 §18.2.4).
+const RENEWED_AGAIN: Duration = Duration::from_secs(12);
+/// How long a store node may take to come back.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+const fn secs(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+/// A failure, and how many seconds renewals and first leases may take because of it.
+fn failure(test: &'static str, what: &'static str, renew_secs: u64, new_secs: u64) -> Failure {
+    Failure { test, what, renew_max: secs(renew_secs), new_max: secs(new_secs) }
+}
+
+fn run(failure: &Failure, happen: impl FnOnce(&mut Site<'_>) -> Result<String>) {
+    judge(failure, |_| Ok(setup()), happen).unwrap_or_else(|error| panic!("{error:?}"));
+}
+
+fn nothing() -> Result<String> {
+    Ok(String::new())
+}
+
+/// A store node that is not among these.
+fn other_than(nodes: &[Node]) -> Result<Node> {
+    STORES.into_iter().find(|node| !nodes.contains(node)).context("no other store node")
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_107_kill_9_of_the_serving_frontend() {
+    let failure = failure("fo_107_kill_9_of_the_serving_frontend", "frontend, kill -9", 2, 2);
+    run(&failure, |site| {
+        let killed = now()?;
+        site.cluster.kill_node(SERVING)?;
+        site.go_on(RENEWED_AGAIN);
+        partner_answered(site, killed)
+    });
+}
+
+/// How long the partner took to answer a client, counted from `since`.
+fn partner_answered(site: &Site<'_>, since: Duration) -> Result<String> {
+    let address = site.lab.link_local(Side::B);
+    let first =
+        site.look(|judge| judge.first_reply_from(address, since)).context("the partner answered nobody")?;
+    Ok(format!("the partner's first Reply after {} ms", first.saturating_sub(since).as_millis()))
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_913_clean_restart_of_the_serving_frontend() {
+    let failure = failure("fo_913_clean_restart_of_the_serving_frontend", "frontend, clean restart", 3, 3);
+    run(&failure, |site| {
+        let status = site.cluster.stop_node(SERVING)?;
+        ensure!(status.success(), "a clean stop ends with {status}");
+        site.cluster.run(SERVING)?;
+        site.cluster.wait_serving(&[Side::A, Side::B])?;
+        site.go_on(LASTING);
+        nothing()
+    });
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_107_the_serving_frontend_crashes_again_and_again() {
+    let failure =
+        failure("fo_107_the_serving_frontend_crashes_again_and_again", "frontend, crash loop", 5, 5);
+    run(&failure, |site| {
+        for _ in 0..5 {
+            site.cluster.kill_node(SERVING)?;
+            site.cluster.run(SERVING)?;
+            site.go_on(secs(2));
+        }
+        site.cluster.wait_serving(&[Side::A, Side::B])?;
+        let sessions = site.cluster.admin(&["frontends"])?;
+        let closed: u64 = sessions
+            .as_array()
+            .context("a list of frontends is expected")?
+            .iter()
+            .filter_map(|session| session["ranges_closed"].as_u64())
+            .sum();
+        Ok(format!("5 crashes in 10 s, {closed} ranges closed"))
+    });
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_107_power_cut_of_the_serving_frontend() {
+    let failure = failure("fo_107_power_cut_of_the_serving_frontend", "frontend, power cut", 10, 10);
+    run(&failure, |site| {
+        let cut = now()?;
+        // Its peers hear nothing from it, not even that connections are closed.
+        site.lab.firewall(SERVING, "add rule inet lab in drop\nadd rule inet lab out drop\n")?;
+        site.cluster.kill_node(SERVING)?;
+        site.go_on(RENEWED_AGAIN);
+        partner_answered(site, cut)
+    });
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_104_the_serving_frontend_loses_the_carrier_of_its_client_network() {
+    let test = "fo_104_the_serving_frontend_loses_the_carrier_of_its_client_network";
+    run(&failure(test, "client network of a frontend, no carrier", 10, 10), |site| {
+        let cut = now()?;
+        site.lab.carrier(SERVING, "eth0", false)?;
+        site.go_on(LASTING);
+        site.lab.carrier(SERVING, "eth0", true)?;
+        site.go_on(LASTING);
+        partner_answered(site, cut)
+    });
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_104_the_client_network_of_the_serving_frontend_is_cut_silently() {
+    let test = "fo_104_the_client_network_of_the_serving_frontend_is_cut_silently";
+    run(&failure(test, "client network of a frontend, silent cut", 10, 10), |site| {
+        let cut = now()?;
+        site.lab.cut(SERVING, "eth0")?;
+        site.go_on(LASTING);
+        site.lab.heal(SERVING)?;
+        site.go_on(LASTING);
+        partner_answered(site, cut)
+    });
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_905_a_frontend_stopped_past_its_autonomy_promises_nothing_when_it_wakes() {
+    let test = "fo_905_a_frontend_stopped_past_its_autonomy_promises_nothing_when_it_wakes";
+    let failure = failure(test, "frontend, SIGSTOP past autonomy (6 s), SIGCONT", 10, 10);
+    let short = |_: &Lab| Ok(Setup { autonomy: Some("6s"), ..setup() });
+    let happen = |site: &mut Site<'_>| {
+        site.cluster.signal(SERVING, Signal::SIGSTOP)?;
+        site.go_on(secs(13));
+        let old_ranges = ranges_of(site, "fe-a")?;
+        ensure!(!old_ranges.is_empty(), "fe-a had no range");
+        let woken = now()?;
+        site.cluster.signal(SERVING, Signal::SIGCONT)?;
+        site.go_on(secs(3));
+        let address = site.lab.link_local(Side::A);
+        let from_old: Vec<Prefix> = site.look(|judge| {
+            let promises = judge.new_promises_from(woken).filter(|promise| promise.from == address);
+            let in_old = |lease: &Prefix| {
+                old_ranges.iter().any(|(first, last)| (*first..=*last).contains(&lease.ip()))
+            };
+            promises.map(|promise| promise.lease).filter(in_old).collect()
+        });
+        // One batch of Replies may have passed the last check before the process was stopped.
+        ensure!(from_old.len() <= 64, "promised anew from ranges of before: {from_old:?}");
+        Ok(format!("{} new promises on waking", from_old.len()))
+    };
+    judge(&failure, short, happen).unwrap_or_else(|error| panic!("{error:?}"));
+}
+
+/// First and last address of every range that the store lists for a frontend, closed ones included.
+fn ranges_of(site: &Site<'_>, frontend: &str) -> Result<Vec<(Ipv6Addr, Ipv6Addr)>> {
+    let listed = site.cluster.admin(&["ranges"])?;
+    let ranges = listed.as_array().context("a list of ranges is expected")?;
+    let own = ranges.iter().filter(|range| range["frontend"] == frontend);
+    let end = |range: &serde_json::Value, key: &str| -> Result<Ipv6Addr> {
+        Ok(range[key].as_str().with_context(|| format!("no `{key}` in {range}"))?.parse()?)
+    };
+    own.map(|range| Ok((end(range, "first")?, end(range, "last")?))).collect()
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_904_the_serving_frontend_is_cut_off_from_the_store() {
+    let test = "fo_904_the_serving_frontend_is_cut_off_from_the_store";
+    run(&failure(test, "one frontend cut off from the store", 5, 6), |site| {
+        site.lab.cut(SERVING, "eth1")?;
+        site.go_on(LASTING);
+        site.lab.heal(SERVING)?;
+        site.cluster.wait_serving(&[Side::A, Side::B])?;
+        nothing()
+    });
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_904_both_frontends_are_cut_off_from_the_store() {
+    let test = "fo_904_both_frontends_are_cut_off_from_the_store";
+    run(&failure(test, "both frontends cut off from the store", 2, 6), |site| {
+        for frontend in FRONTENDS {
+            site.lab.cut(frontend, "eth1")?;
+        }
+        let meanwhile = new_leases_during(site, LASTING)?;
+        for frontend in FRONTENDS {
+            site.lab.heal(frontend)?;
+        }
+        site.cluster.wait_serving(&[Side::A, Side::B])?;
+        Ok(meanwhile)
+    });
+}
+
+/// Lets the clients work for this time. They must get new leases; returns how many.
+fn new_leases_during(site: &Site<'_>, span: Duration) -> Result<String> {
+    let began = now()?;
+    site.go_on(span);
+    let count = site.look(|judge| judge.new_promises_from(began).count());
+    ensure!(count > 0, "no new lease within {span:?}");
+    Ok(format!("{count} new leases meanwhile"))
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_108_a_mixed_partition_splits_frontends_store_and_clients() {
+    let test = "fo_108_a_mixed_partition_splits_frontends_store_and_clients";
+    run(&failure(test, "mixed partition: a frontend with a store minority, clients split", 5, 6), |site| {
+        let leader = site.cluster.leader()?;
+        let visible = other_than(&[leader])?;
+        let mut hidden = Vec::new();
+        for store in STORES.into_iter().filter(|store| *store != visible) {
+            hidden.push(site.lab.store_address(store)?);
+        }
+        // fe-a hears only the clients that renew and dhclient, fe-b only the new clients and dhcpcd.
+        let sides = [[site.load_nodes[0], site.clients[0].0], [site.load_nodes[1], site.clients[1].0]];
+        let mut unheard = Vec::new();
+        for nodes in sides {
+            unheard.push([link_local(site.lab, nodes[0])?, link_local(site.lab, nodes[1])?]);
+        }
+        let drop_all = |addresses: &[Ipv6Addr]| -> String {
+            let rules = addresses.iter().map(|address| {
+                format!("add rule inet lab in ip6 saddr {address} drop\nadd rule inet lab out ip6 daddr {address} drop\n")
+            });
+            rules.collect()
+        };
+        site.lab.firewall(SERVING, &(drop_all(&hidden) + &drop_all(&unheard[1])))?;
+        site.lab.firewall(PARTNER, &drop_all(&unheard[0]))?;
+        let meanwhile = new_leases_during(site, secs(8))?;
+        for frontend in FRONTENDS {
+            site.lab.heal(frontend)?;
+        }
+        site.cluster.wait_serving(&[Side::A, Side::B])?;
+        site.go_on(LASTING);
+        Ok(meanwhile)
+    });
+}
+
+/// The link-local address of a client's `eth0`.
+fn link_local(lab: &Lab, node: Node) -> Result<Ipv6Addr> {
+    let mut words = debian::tool("ip")?.words();
+    words.extend(["-6", "-o", "addr", "show", "dev", "eth0", "scope", "link"].map(OsString::from));
+    let shown = lab.run(node, &words)?;
+    let address =
+        shown.split_whitespace().find_map(|word| word.split_once("/64")).map(|(address, _)| address);
+    Ok(address.with_context(|| format!("no address in {shown:?}"))?.parse()?)
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_212_kill_9_of_the_store_leader() {
+    run(&failure("fo_212_kill_9_of_the_store_leader", "store leader, kill -9", 2, 6), |site| {
+        let leader = site.cluster.leader()?;
+        site.cluster.kill_node(leader)?;
+        site.go_on(LASTING);
+        site.cluster.run(leader)?;
+        site.cluster.wait_caught_up(leader)?;
+        nothing()
+    });
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_905_a_deposed_store_leader_answers_nothing_stale_when_it_wakes() {
+    let test = "fo_905_a_deposed_store_leader_answers_nothing_stale_when_it_wakes";
+    run(&failure(test, "store leader, SIGSTOP past an election, SIGCONT", 2, 6), |site| {
+        let leader = site.cluster.leader()?;
+        site.cluster.signal(leader, Signal::SIGSTOP)?;
+        let meanwhile = new_leases_during(site, secs(8))?;
+        let committed = site.committed_at(other_than(&[leader])?)?;
+        site.cluster.signal(leader, Signal::SIGCONT)?;
+        // The node may refuse, or ask the new leader. It must not answer from its old state.
+        let answer = site.committed_at(leader);
+        let said = match &answer {
+            Ok(told) => {
+                nothing_missing(&committed, told)?;
+                "it answers in full"
+            }
+            Err(_) => "it refuses to answer",
+        };
+        site.cluster.wait_caught_up(leader)?;
+        Ok(format!("{meanwhile}; on waking {said}"))
+    });
+}
+
+fn nothing_missing(committed: &BTreeMap<Prefix, String>, told: &BTreeMap<Prefix, String>) -> Result<()> {
+    match committed.iter().find(|(lease, duid)| told.get(*lease) != Some(duid)) {
+        Some((lease, duid)) => bail!("{lease} of {duid} is committed and was not told"),
+        None => Ok(()),
+    }
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_911_the_store_loses_its_quorum_and_gets_it_back() {
+    let test = "fo_911_the_store_loses_its_quorum_and_gets_it_back";
+    run(&failure(test, "store without quorum, and back", 2, 6), |site| {
+        let leader = site.cluster.leader()?;
+        let gone = [leader, other_than(&[leader])?];
+        for node in gone {
+            site.cluster.kill_node(node)?;
+        }
+        let meanwhile = new_leases_during(site, LASTING)?;
+        for node in gone {
+            site.cluster.run(node)?;
+        }
+        for node in gone {
+            site.cluster.wait_caught_up(node)?;
+        }
+        Ok(meanwhile)
+    });
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_214_the_whole_site_loses_power() {
+    run(
+        &failure("fo_214_the_whole_site_loses_power", "whole site, kill -9 of all at once", 20, 20),
+        |site| {
+            for node in Deployment::nodes() {
+                site.cluster.signal(node, Signal::SIGSTOP)?;
+            }
+            // All processes are stopped by now, so none notices the end of another.
+            for node in Deployment::nodes() {
+                site.cluster.kill_node(node)?;
+            }
+            let down = Instant::now();
+            for node in Deployment::nodes() {
+                site.cluster.run(node)?;
+            }
+            site.cluster.wait_serving(&[Side::A, Side::B])?;
+            let back = down.elapsed();
+            site.go_on(RENEWED_AGAIN);
+            Ok(format!("served again after {:.1} s", back.as_secs_f64()))
+        },
+    );
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_912_five_percent_of_all_packets_are_lost() {
+    run(
+        &failure("fo_912_five_percent_of_all_packets_are_lost", "5 % packet loss on all links", 25, 10),
+        |site| {
+            for frontend in FRONTENDS {
+                site.lab.lose(frontend, "eth0", 5)?;
+                site.lab.lose(frontend, "eth1", 5)?;
+            }
+            for store in STORES {
+                site.lab.lose(store, "eth1", 5)?;
+            }
+            site.go_on(RENEWED_AGAIN);
+            for node in Deployment::nodes() {
+                site.lab.heal(node)?;
+            }
+            // The last lost messages are sent again in this time.
+            site.go_on(LASTING);
+            nothing()
+        },
+    );
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_913_the_disk_of_one_store_node_is_full() {
+    let (test, victim) = ("fo_913_the_disk_of_one_store_node_is_full", Node::Store(3));
+    let disks = OnceCell::new();
+    let small = |lab: &Lab| {
+        let mounted = Disks::mount(&[Deployment::data_folder(lab, victim)?])?;
+        Ok(Setup { wrapped: vec![(victim, disks.get_or_init(|| mounted).enter())], ..setup() })
+    };
+    let happen = |site: &mut Site<'_>| {
+        let (disks, folder) = (disks.get().context("no disk")?, Deployment::data_folder(site.lab, victim)?);
+        disks.fill(&folder)?;
+        let output = wait_until("the node to end", PATIENCE, || site.cluster.ended(victim))?;
+        ensure!(output.contains("disk full"), "it ended with:\n{output}");
+        site.go_on(LASTING);
+        disks.free(&folder)?;
+        site.cluster.run(victim)?;
+        site.cluster.wait_caught_up(victim)?;
+        Ok("it ended itself and was started again".to_owned())
+    };
+    let failure = failure(test, "store node, disk full, and free again", 2, 6);
+    judge(&failure, small, happen).unwrap_or_else(|error| panic!("{error:?}"));
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_214_the_last_record_of_a_store_nodes_log_is_torn() {
+    let test = "fo_214_the_last_record_of_a_store_nodes_log_is_torn";
+    run(&failure(test, "store leader, kill -9 and a torn last log record", 2, 6), |site| {
+        let victim = site.cluster.leader()?;
+        site.cluster.kill_node(victim)?;
+        let torn = tear(&Deployment::data_folder(site.lab, victim)?.join("log"))?;
+        site.cluster.run(victim)?;
+        site.go_on(LASTING);
+        let said = match site.cluster.ended(victim)? {
+            None => "it took up its log".to_owned(),
+            Some(output) => {
+                ensure!(output.contains("does not vote with such a log"), "it ended with:\n{output}");
+                site.cluster.run_with(victim, &["--rejoin"])?;
+                "it refused to vote, and rejoined when told to".to_owned()
+            }
+        };
+        site.cluster.wait_caught_up(victim)?;
+        Ok(format!("{torn} octets torn off; {said}"))
+    });
+}
+
+/// Cuts some octets off the newest write-ahead log in a folder. Returns how many.
+fn tear(folder: &Path) -> Result<u64> {
+    const TORN: u64 = 7;
+    let mut newest: Option<PathBuf> = None;
+    for entry in fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|extension| extension == "log") && newest.as_ref() < Some(&path) {
+            newest = Some(path);
+        }
+    }
+    let path = newest.with_context(|| format!("no log in {}", folder.display()))?;
+    let file = fs::File::options().write(true).open(&path).context("cannot open the log")?;
+    let length = file.metadata().context("no length")?.len();
+    file.set_len(length.checked_sub(TORN).context("an empty log")?).context("cannot tear the log")?;
+    Ok(TORN)
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_906_the_wall_clock_of_one_store_node_is_a_day_ahead() {
+    let victim = Node::Store(3);
+    let failure = failure(
+        "fo_906_the_wall_clock_of_one_store_node_is_a_day_ahead",
+        "store node, wall clock a day ahead; it leads, and leads no more",
+        2,
+        6,
+    );
+    let ahead = |_: &Lab| {
+        let library = debian::program("libfaketimeMT.so.1")?;
+        let words = [
+            "env".into(),
+            format!("LD_PRELOAD={}", library.path().display()),
+            "FAKETIME=+1d".into(),
+            "DONT_FAKE_MONOTONIC=1".into(),
+            "FAKETIME_DONT_FAKE_MONOTONIC=1".into(),
+        ];
+        Ok(Setup { wrapped: vec![(victim, words.map(|word: String| word.into()).to_vec())], ..setup() })
+    };
+    let happen = |site: &mut Site<'_>| {
+        // Kills leaders until the node leads, so that cluster time advances by its clock, and later by another node's.
+        let mut elections = 0;
+        while site.cluster.leader()? != victim {
+            ensure!(elections < 12, "{victim} is not elected");
+            site.cluster.move_leader()?;
+            elections += 1;
+        }
+        site.go_on(LASTING);
+        site.cluster.kill_node(victim)?;
+        site.go_on(LASTING);
+        site.cluster.run(victim)?;
+        site.cluster.wait_caught_up(victim)?;
+        Ok(format!("{elections} elections until it led"))
+    };
+    judge(&failure, ahead, happen).unwrap_or_else(|error| panic!("{error:?}"));
+}
