@@ -75,7 +75,15 @@ pub fn expect_fields(what: &str, old: &Value, new: &Value) {
 }
 
 /// Fields that another look tells anew, since they follow the time.
-const PASSING: [&str; 5] = ["cluster_time_ms", "valid_for_ms", "acked_for_ms", "closed_for_ms", "ago_ms"];
+const PASSING: [&str; 7] = [
+    "quarantine_for_ms",
+    "at_most_ms",
+    "cluster_time_ms",
+    "valid_for_ms",
+    "acked_for_ms",
+    "closed_for_ms",
+    "ago_ms",
+];
 
 /// What a program printed, without the fields that follow the time.
 #[must_use]

@@ -11,6 +11,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
+use crate::released::released_files;
 use crate::site::{PATIENCE, STORES, add, add_metrics, admin, ask, get, lease, says, until};
 
 fn shows(cluster: &mut LocalCluster, address: SocketAddr, sample: &str) {
@@ -38,6 +39,23 @@ fn documented() -> BTreeSet<String> {
         row.split('|').skip(1).take(3).map(str::trim).collect::<Vec<_>>().join(" | ").trim_end().to_owned()
     })
     .collect()
+}
+
+/// Checks that a process still serves each metric of earlier releases, with its type and labels.
+fn expect_released_metrics(process: &str, page: &str) {
+    for file in released_files("metrics.tsv") {
+        let table = std::fs::read_to_string(file).unwrap();
+        let rows: Vec<_> = table.lines().filter(|row| row.starts_with(process)).collect();
+        assert!(!rows.is_empty(), "no metrics of {process}");
+        for row in rows {
+            let [_, name, kind, labels] = row.split('\t').collect::<Vec<_>>()[..] else { panic!("{row}") };
+            assert!(page.contains(&format!("# TYPE {name} {kind}\n")), "missing: {row}");
+            for label in labels.split_terminator(',') {
+                let has_label = |line: &str| line.starts_with(name) && line.contains(&format!("{label}=\""));
+                assert!(page.lines().any(has_label), "{name} lacks the label {label}");
+            }
+        }
+    }
 }
 
 fn findings(cluster: &LocalCluster) -> String {
@@ -97,6 +115,8 @@ fn fo_706_metrics_health_and_check_follow_a_failover_and_every_metric_is_documen
     assert!(!pages[1].contains("\nleasehold_frontend_answer_seconds_count 0\n"));
     let served: BTreeSet<String> = pages.iter().flat_map(|page| metrics_of(page)).collect();
     assert_eq!(served.symmetric_difference(&documented()).collect::<Vec<_>>(), [""; 0]);
+    expect_released_metrics("store", &pages[0]);
+    expect_released_metrics("frontend", &pages[1]);
     assert_eq!(get(a, "/other").0, 404);
 
     cluster.kill("fe-a").unwrap();

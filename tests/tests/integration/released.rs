@@ -2,15 +2,15 @@
 //!
 //! They are in `released`, together with the output of that version about them.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails there")]
-
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use leasehold::local::LocalCluster;
 use leasehold_tests::cluster::{Ending, binary, lay_out};
-use leasehold_tests::released::{admin, expect_fields, json, lasting};
+use leasehold_tests::released::{expect_fields, lasting};
 use serde_json::Value;
+
+use crate::site::{STORES, add, admin, ask, says, until};
 
 /// The folders of all released versions.
 fn released() -> Vec<PathBuf> {
@@ -32,15 +32,23 @@ fn run(command: &mut Command) -> Vec<u8> {
     output.stdout
 }
 
-/// The present output of `leasehold admin`.
-fn ask(cluster: &LocalCluster, words: &[&str]) -> Value {
-    json(&words.join(" "), &admin(&binary(), &cluster.layout().profile_file(), words))
+/// The files of this name that releases have. At least one release must have it.
+pub(crate) fn released_files(name: &str) -> Vec<PathBuf> {
+    let found: Vec<_> =
+        released().iter().map(|version| version.join(name)).filter(|file| file.exists()).collect();
+    assert!(!found.is_empty(), "no release has {name}");
+    found
+}
+
+/// One JSON document, or an array of them if there is one on each line.
+fn parse(printed: &[u8]) -> Value {
+    let lines = || serde_json::Deserializer::from_slice(printed).into_iter::<Value>().map(Result::unwrap);
+    serde_json::from_slice(printed).unwrap_or_else(|_| lines().collect())
 }
 
 /// The output from when the files were made.
 fn expected(version: &Path, name: &str) -> Value {
-    let file = version.join("expected").join(format!("{name}.json.gz"));
-    serde_json::from_slice(&run(Command::new("gzip").arg("-dc").arg(file))).unwrap()
+    parse(&run(Command::new("gzip").arg("-dc").arg(version.join(format!("expected/{name}.json.gz")))))
 }
 
 /// Checks that `new` contains all of `old`. It may contain more. What is missing is added to `lost`.
@@ -68,50 +76,100 @@ fn same(place: &str, old: &Value, new: &Value) {
     assert!(lost.is_empty(), "{}", lost.join("\n"));
 }
 
+/// Starts three store nodes on a release's data.
+fn open(version: &Path) -> (LocalCluster, tempfile::TempDir) {
+    let (mut cluster, folder) = lay_out(3, &[]);
+    let archive = version.join("store-after-kill.tar.gz");
+    run(Command::new("tar").arg("-xzf").arg(&archive).arg("-C").arg(folder.path()));
+    STORES.iter().for_each(|name| add(&cluster, name, "[history]\nkeep = \"36500d\""));
+    cluster.start_all().unwrap();
+    cluster.leader().unwrap();
+    (cluster, folder)
+}
+
+/// The part of a command's output that is stored, without what describes running processes.
+fn stored(command: &str, printed: &Value) -> Value {
+    let pointers = match command {
+        "status" => "/cluster /incarnation /network_version /leases",
+        "nodes" => "/name /raft_id",
+        "frontends" => {
+            "/name /epoch /current /closed /proven_gone /applied_sequence /ranges_granted /ranges_closed"
+        }
+        "names" => {
+            "/name /address /duid /ttl_secs /removing /forward/zone /forward/state /reverse/zone /reverse/state"
+        }
+        "history-address" | "history-client" => "/holdings /more /missing /recorded_from",
+        _ => return printed.clone(),
+    };
+    let pick =
+        |item: &Value| pointers.split(' ').map(|at| (at, item.pointer(at).cloned())).collect::<Value>();
+    printed.as_array().map_or_else(|| pick(printed), |items| items.iter().map(pick).collect())
+}
+
 #[test]
 fn data_folders_of_released_versions_open_whole() {
     for version in released() {
-        let (mut cluster, folder) = lay_out(3, &[]);
-        let archive = version.join("store-after-kill.tar.gz");
-        run(Command::new("tar").arg("-xzf").arg(&archive).arg("-C").arg(folder.path()));
-        cluster.start_all().unwrap();
-        cluster.leader().unwrap();
-        for (name, words) in [
-            ("leases", &["leases"][..]),
-            ("pools", &["pools"]),
-            ("ranges", &["ranges"]),
-            ("network-show", &["network", "show"]),
-        ] {
-            let (old, new) = (expected(&version, name), ask(&cluster, words));
-            same(name, &old, &new);
-            expect_fields(name, &old, &new);
-        }
-        let (old, new) = (expected(&version, "status"), ask(&cluster, &["status"]));
-        expect_fields("status", &old, &new);
-        for key in ["cluster", "incarnation", "network_version", "leases"] {
-            same(key, &old[key], &new[key]);
+        let (mut cluster, _folder) = open(&version);
+        for line in std::fs::read_to_string(version.join("expected/commands.tsv")).unwrap().lines() {
+            let (name, command) = line.split_once(".json.gz\t").unwrap();
+            let output = admin(&cluster, &command.split(' ').collect::<Vec<_>>());
+            assert!(output.status.success(), "{command}: {output:?}");
+            let (old, mut new) = (expected(&version, name), parse(&output.stdout));
+            if ["events", "audit"].contains(&name) {
+                // These have grown since.
+                new.as_array_mut().unwrap().truncate(old.as_array().unwrap().len());
+            }
+            let place = format!("{}: {name}", version.display());
+            same(&place, &stored(name, &old), &stored(name, &new));
+            expect_fields(&place, &old, &new);
         }
         cluster.check_alive().unwrap();
-        println!(
-            "{}: {} lease records",
-            version.display(),
-            expected(&version, "leases").as_array().unwrap().len()
-        );
     }
 }
 
 #[test]
-fn exports_of_released_versions_found_a_cluster_anew() {
-    for version in released() {
+fn history_lines_of_releases_keep_their_fields_and_values() {
+    for file in released_files("history.log.gz") {
+        let (cluster, _folder) = open(file.parent().unwrap());
+        let old = parse(&run(Command::new("gzip").arg("-dc").arg(&file)));
+        let new = parse(&admin(&cluster, &["history", "--from", "@0", "--until", "2100-01-01"]).stdout);
+        for line in old.as_array().unwrap() {
+            let found = new.as_array().unwrap().iter().find(|new| new["id"] == line["id"]);
+            same("history", line, found.unwrap_or(&Value::Null));
+        }
+    }
+}
+
+#[test]
+fn importing_the_hosts_that_a_release_exported_changes_nothing() {
+    for file in released_files("hosts.csv") {
+        let version = file.parent().unwrap();
+        let (cluster, _folder) = open(version);
+        let imported = ask(&cluster, &["hosts", "import", file.to_str().unwrap()]);
+        let rows = std::fs::read_to_string(&file).unwrap().lines().count() - 1;
+        assert_eq!(imported["unchanged"], rows, "{imported}");
+        same("hosts", &expected(version, "hosts"), &ask(&cluster, &["hosts"]));
+    }
+}
+
+#[test]
+fn exports_and_backups_of_released_versions_are_restored() {
+    for file in ["cluster.export", "cluster.backup"].into_iter().flat_map(released_files) {
+        let version = file.parent().unwrap().to_owned();
         let (mut cluster, _folder) = lay_out(1, &[]);
         let log = std::fs::File::create(cluster.layout().log_file("store-1")).unwrap();
         let mut command = Command::new(binary());
         command.args(["store", "-c"]).arg(cluster.layout().config_file("store-1"));
-        command.arg("--restore").arg(version.join("cluster.export"));
+        command.arg("--restore").arg(&file);
         let _store = Ending(
             command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap(),
         );
         cluster.leader().unwrap();
+        // A node leads shortly before the restore is committed.
+        let incarnation = expected(&version, "status")["incarnation"].as_u64().unwrap() + 1;
+        until(&mut cluster, "the restore", |cluster| {
+            says(ask(cluster, &["status"]).to_string(), &format!("\"incarnation\":{incarnation},"))
+        });
         let (old, new) = (expected(&version, "leases"), ask(&cluster, &["leases"]));
         let held = |leases: &Value| -> Vec<Value> {
             let leases = leases.as_array().unwrap().iter().filter(|lease| lease["state"] == "ACTIVE");
@@ -122,7 +180,8 @@ fn exports_of_released_versions_found_a_cluster_anew() {
         assert!(!held(&old).is_empty());
         same("leases", &Value::Array(held(&old)), &Value::Array(held(&new)));
         same("network", &expected(&version, "network-show"), &ask(&cluster, &["network", "show"]));
-        let status = ask(&cluster, &["status"]);
-        assert_eq!(status["incarnation"], expected(&version, "status")["incarnation"].as_u64().unwrap() + 1);
+        if version.join("hosts.csv").exists() {
+            same("hosts", &expected(&version, "hosts")["hosts"], &ask(&cluster, &["hosts"])["hosts"]);
+        }
     }
 }

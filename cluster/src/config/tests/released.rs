@@ -58,8 +58,17 @@ fn files_of_earlier_releases_are_read_as_they_were() {
         for relationship in shown["relationship"].as_array_mut().unwrap() {
             relationship.as_object_mut().unwrap().remove("server_duid");
         }
-        let config = NetworkConfig::load(&folder.join("network2.toml")).unwrap();
-        let now: Value = serde_json::to_value(network_view(&config.network)).unwrap();
+        let [first, mut now] = ["network.toml", "network2.toml"].map(|file| {
+            serde_json::to_value(network_view(&NetworkConfig::load(&folder.join(file)).unwrap().network))
+                .unwrap()
+        });
+        // The store keeps the range size of a pool that grows.
+        for pool in now["pool"].as_array_mut().unwrap() {
+            if let Some(before) = first["pool"].as_array().unwrap().iter().find(|p| p["name"] == pool["name"])
+            {
+                pool["range_size"] = before["range_size"].clone();
+            }
+        }
         let mut found = Vec::new();
         differences(&shown, &now, "", &mut found);
         assert!(found.is_empty(), "{}: {found:#?}", folder.display());
@@ -68,9 +77,9 @@ fn files_of_earlier_releases_are_read_as_they_were() {
 
 /// Reads an option from a line of `--help`: its names, and whether it takes a value.
 fn option_of(line: &str) -> (Vec<&str>, bool) {
-    let mut words = line.split([' ', ',']).filter(|word| !word.is_empty());
+    let mut words = line.split([' ', ',', '[']).filter(|word| !word.is_empty());
     let names: Vec<&str> = words.clone().take_while(|word| word.starts_with('-')).collect();
-    let has_value = words.nth(names.len()).is_some_and(|word| word.starts_with('<'));
+    let has_value = words.nth(names.len()).is_some_and(|word| word.starts_with(['<', '=']));
     (names, has_value)
 }
 
