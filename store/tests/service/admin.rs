@@ -256,7 +256,8 @@ async fn a_follower_that_is_left_alone_names_who_is_missing_and_answers_stale_re
     assert!(words.starts_with(&expected) && words.contains("--stale"), "{words}");
     let nodes = admin.list_store_nodes(v1::ListStoreNodesRequest { stale: true }).await.unwrap().into_inner();
     assert!(
-        nodes.nodes.iter().all(|n| n.reachable == (n.name == survivor) && n.role != "leader"),
+        nodes.nodes.len() == 3
+            && nodes.nodes.iter().all(|n| n.reachable == (n.name == survivor) && n.role != "leader"),
         "{nodes:?}"
     );
     admin.list_events(v1::ListEventsRequest { stale: true, after: 0 }).await.unwrap();

@@ -76,6 +76,7 @@ fn r4_a_clean_stop_hands_everything_back() {
     let outcome = run.join().unwrap();
     expect_clean("clean stop", &outcome);
     let stopped: Vec<_> = cluster.frontends().unwrap().into_iter().filter(|f| f.name == "fe-a").collect();
+    assert!(!stopped.is_empty());
     assert!(stopped.iter().all(|s| s.closed && s.ranges_granted == 0 && s.ranges_closed == 0), "{stopped:?}");
     expect_all_committed(&mut cluster, &[&outcome]);
 }

@@ -167,8 +167,11 @@ fn sec_06_broken_files_are_refused_with_lines_and_never_bring_the_reader_down() 
 fn sec_06_values_nested_without_end_are_refused() {
     for open in ["[", "{ a = ", "[[", "a.", "[{ a = "] {
         for depth in [10, 100, 10_000, 100_000] {
-            judge(&format!("[[link]]\nname = {}\n", open.repeat(depth)));
-            judge(&format!("{}\n", open.repeat(depth)));
+            for before in ["[[link]]\nname = ", ""] {
+                let text = format!("{before}{}\n", open.repeat(depth));
+                assert!(read(&text).is_err(), "{depth} times {open}");
+                judge(&text);
+            }
         }
     }
     judge(&format!("[[link]]\nname = \"{}\"\n", "x".repeat(1 << 20)));
@@ -177,7 +180,11 @@ fn sec_06_values_nested_without_end_are_refused() {
 
 #[test]
 fn examples_of_the_readme_are_files_that_are_accepted() {
-    let accepted: Vec<String> = examples().into_iter().filter(|text| read(text).is_ok()).collect();
+    // An example that starts with an item of a list is only a part of a file.
+    let accepted: Vec<String> = examples().into_iter().filter(|text| !text.starts_with("[[")).collect();
+    for text in &accepted {
+        read(text).unwrap_or_else(|errors| panic!("{errors}\n{text}"));
+    }
     let has = |table: &str| accepted.iter().any(|text| text.contains(table));
     for table in ["[frontend]", "[[relationship]]"] {
         assert!(has(table), "no example with {table} is accepted as it stands");

@@ -203,7 +203,7 @@ fn sec_13_nothing_outside_the_pools_is_given_whatever_hint_or_store_say() {
 }
 
 #[test]
-fn sec_09_a_name_that_a_client_sends_is_used_for_nothing_unchecked() {
+fn sec_09_a_name_that_a_client_sends_is_not_used_where_names_are_off() {
     let mut lab = Lab::new();
     lab.to_store.clear();
     let hostile = b"\x01\x0a\x1b]0;evil\x07..\x00";

@@ -175,7 +175,10 @@ fn sv_115_sv_131_numbers_at_their_ends_do_not_wrap() {
         for (iaid, xid) in [(0, [0; 3]), (u32::MAX, [0xff; 3]), (1 << 31, [0x80, 0, 0])] {
             for kind in KINDS.into_iter().filter(|kind| *kind != msg::INFORMATION_REQUEST) {
                 let message = sound(kind).xid(xid).opt(opt::ELAPSED_TIME, &elapsed.to_be_bytes());
-                survives(&mut lab, message.na(iaid, &[]).pd(iaid, &[]).as_ref());
+                let answer = survives(&mut lab, message.na(iaid, &[]).pd(iaid, &[]).as_ref());
+                if kind == msg::REQUEST {
+                    assert_eq!(answer.expect("a Reply").na().iaid, iaid);
+                }
             }
         }
     }

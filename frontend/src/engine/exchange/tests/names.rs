@@ -13,7 +13,7 @@ fn told(names: Option<Names>, sent: &[u8]) -> Option<Vec<u8>> {
 }
 
 #[test]
-fn dn_04_a_client_is_told_its_whole_name() {
+fn dn_04_sec_09_a_client_is_told_its_whole_name() {
     let names = Names { domain: "lab".into(), ..Names::default() };
     let made = b"\x15host-2001-db8-1--1001\x03lab\0";
     for (sent, expected) in [

@@ -219,6 +219,7 @@ fn sec_02_leases_of_a_client_are_bounded_as_configured() {
     let mut lab = Lab::with("fe-a", limited(of_client(0)));
     let many = (0..20).fold(request(1), |message, iaid| message.na(iaid, &[]));
     let reply = lab.send(many).expect("a Reply");
+    assert_eq!(reply.ias.len(), 20);
     assert!(reply.ias.iter().all(|ia| ia.leases.len() == 1), "0 is no bound");
 }
 

@@ -46,6 +46,7 @@ fn fo_402_403_first_lease_is_mclt_and_the_next_after_the_acknowledgement_full() 
 fn fo_402_what_was_promised_never_ends_after_the_acknowledged_and_mclt() {
     let mut b = Bench::ready();
     let prefix = b.create(1).unwrap().prefix;
+    let mut extended = 0;
     for step in 0..40u64 {
         let acked_before = b.known(1, prefix).acked_until;
         if let Some(given) = b.extend(1, prefix) {
@@ -53,6 +54,7 @@ fn fo_402_what_was_promised_never_ends_after_the_acknowledged_and_mclt() {
             let end = b.cluster().as_millis() + u64::from(given.valid.to_wire()) * 1000;
             let bound = acked_before.as_millis().max(b.cluster().as_millis()) + HOUR;
             assert!(end <= bound, "step {step}");
+            extended += 1;
         }
         b.drain();
         if step % 3 == 0 {
@@ -60,6 +62,7 @@ fn fo_402_what_was_promised_never_ends_after_the_acknowledged_and_mclt() {
         }
         b.ms += (step * 7919) % (5 * T1);
     }
+    assert!(extended >= 20, "only {extended} extensions were checked");
 }
 
 #[test]

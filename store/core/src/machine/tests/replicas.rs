@@ -197,7 +197,7 @@ proptest! {
                 prop_assert_eq!(&again.events, &applied.events);
                 prop_assert_eq!(rows(other), rows(&machine));
             }
-            if n == restart_at {
+            if n == restart_at % steps.len() {
                 let mut from = copy.iter().map(|(k, v)| (k.clone(), v.clone()));
                 restored = Some(Machine::from_rows(&mut from).map_err(|e| TestCaseError::fail(e.to_string()))?);
             }

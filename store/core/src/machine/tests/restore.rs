@@ -163,6 +163,7 @@ fn fo_907_two_clusters_from_one_export_grant_different_ranges_at_once() {
         let a = lab.open("a");
         lab.grant(a, 5)
     });
+    assert!(granted.iter().all(|ranges| !ranges.is_empty()), "{granted:?}");
     assert!(granted[0].iter().all(|range| !granted[1].contains(range)), "{granted:?}");
 }
 
