@@ -135,7 +135,7 @@ debug-binary:
 	@cargo build --locked --bins --examples
 
 test-binaries: debug-binary
-	@echo "==> Compiling the tests (the first time about 5 minutes on two cores)"
+	@echo "==> Compiling the tests (the first time about 3 minutes on two cores)"
 	@cargo build --locked --tests
 
 package-binary:

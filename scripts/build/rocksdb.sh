@@ -58,7 +58,7 @@ if [ "$profile" = debug ]; then
     [ ! -e "$conda/complete" ] || try "from conda-forge" "$conda/lib"
 fi
 if [ ! -e "$compiled/librocksdb.a" ]; then
-    [ "$profile" = debug ] && minutes=4 || minutes=8
+    [ "$profile" = debug ] && minutes=3 || minutes=8
     echo "RocksDB: compiling from source, once (about $minutes minutes on two cores)" >&2
     mkdir -p "$compiled"
     scripts/build/rocksdb-compile.sh "$compiled" "$profile" >&2

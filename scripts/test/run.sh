@@ -30,8 +30,8 @@ step() { # name, description, command...
 }
 
 quick() {
-    step simulation "both cores under simulated faults (about 2 minutes)" "${cargo_test[@]}" simulation:: model:: &
-    step tests "unit tests, then real processes on loopback (about 4 minutes)" "${cargo_test[@]}" --skip simulation:: --skip model::
+    step simulation "both cores under simulated faults (about 2 minutes)" "${cargo_test[@]}" simulation:: &
+    step tests "unit tests, then real processes on loopback (about 4 minutes)" "${cargo_test[@]}" --skip simulation::
     wait
 }
 

@@ -8,8 +8,7 @@ failed=(*.failed) skipped=(*.skipped)
 
 for step in "${failed[@]%.failed}"; do
     printf '\n---- %s ----\n' "$step"
-    sed -n '/^failures:$/,/^test result/p' "$step.out" | grep . || tail -n 40 "$step.out"
-    tail -n 10 "$step.err"
+    sed -n '/^failures:$/,/^test result/p' "$step.out" | grep . || tail -n 40 "$step.out" "$step.err"
 done
 
 printf '\nSummary after %d s; logs are in %s\n' "$2" "$1"

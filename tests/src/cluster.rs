@@ -259,8 +259,23 @@ const LOAD_MAX: Duration = Duration::from_secs(600);
 /// # Panics
 /// When a client was not answered, a lease was lost, given twice or is not on record.
 pub fn under_load(cluster: &mut LocalCluster, what: &str, event: impl FnOnce(&mut LocalCluster, &Run)) {
+    under_load_with(cluster, what, None, event);
+}
+
+/// As [`under_load`], and the new clients renew after `renew_after`.
+///
+/// # Panics
+/// As [`under_load`].
+pub fn under_load_with(
+    cluster: &mut LocalCluster,
+    what: &str,
+    renew_after: Option<Duration>,
+    event: impl FnOnce(&mut LocalCluster, &Run),
+) {
+    let mut arriving = Plan { renews_when_due: renew_after.is_some(), ..newcomers(cluster, 50, LOAD_MAX) };
+    arriving.behaviour.renew_after = renew_after;
     let regulars = Run::start(renewing(cluster, 300, LOAD_MAX)).expect("clients that renew");
-    let arrivals = Run::start(newcomers(cluster, 50, LOAD_MAX)).expect("clients that come anew");
+    let arrivals = Run::start(arriving).expect("clients that come anew");
     wait_for_renewals(&regulars, 300);
     let before = cluster
         .wait_until("600 committed leases", TIMEOUT, |cluster| {

@@ -48,7 +48,8 @@ impl LocalCluster {
             if began.elapsed() > patience {
                 return Err(LocalError::Late { what: what.to_owned(), waited: patience, last });
             }
-            std::thread::sleep(POLL);
+            // Asking costs the cluster time, so a long wait asks less often.
+            std::thread::sleep((began.elapsed() / 2).clamp(POLL, 15 * POLL));
         }
     }
 

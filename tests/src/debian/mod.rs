@@ -141,9 +141,7 @@ pub fn program(name: &str) -> Result<Program> {
     located(name, &home)
 }
 
-/// The cache: `test-programs` in cargo's target folder. It stays after the tests have ended and, in CI, after the
-/// clone is deleted. The folder is found from the path of this test program, since the program too may outlive the
-/// clone in which it was compiled.
+/// The cache: `test-programs` in cargo's target folder.
 fn cache_folder() -> Result<PathBuf> {
     let test = std::env::current_exe().context("a test does not know where it lies")?;
     let target = test.ancestors().nth(3).with_context(|| {

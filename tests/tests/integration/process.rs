@@ -9,7 +9,7 @@ use leasehold::load::Run;
 use leasehold::local::free_address;
 use leasehold_tests::cluster::{
     binary, configure, expect_all_committed, expect_clean, lay_out, newcomers, pause, renewing, serving,
-    under_load, wait_for_leases,
+    under_load, under_load_with, wait_for_leases,
 };
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -17,7 +17,8 @@ use nix::unistd::Pid;
 #[test]
 fn fo_107_kill_9_of_the_serving_frontend_and_its_return() {
     let (mut cluster, _folder) = serving();
-    under_load(&mut cluster, "serving frontend killed", |cluster, run| {
+    // Leases that the frontend had not reported yet reach the store when their clients renew (R7).
+    under_load_with(&mut cluster, "serving frontend killed", Some(Duration::from_secs(2)), |cluster, run| {
         cluster.kill("fe-a").unwrap();
         wait_for_leases(run, 100);
         cluster.start("fe-a").unwrap();

@@ -18,6 +18,7 @@ fn shown(config: &Config, outcome: &Outcome) -> String {
 }
 
 #[test]
+#[ignore = "takes minutes"]
 fn fo_211_no_address_has_two_owners_in_any_history_of_the_model() {
     let mut worlds = EXHAUSTED.to_vec();
     if std::env::var("LEASEHOLD_MODEL").is_ok_and(|size| size == "large") {

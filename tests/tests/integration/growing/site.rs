@@ -33,7 +33,7 @@ pub(super) fn until(what: &str, mut look: impl FnMut() -> Result<(), String>) {
     let began = Instant::now();
     while let Err(last) = look() {
         assert!(began.elapsed() < PATIENCE, "waited in vain for {what}: {last}");
-        std::thread::sleep(Duration::from_millis(50));
+        std::thread::sleep(Duration::from_millis(150));
     }
 }
 
