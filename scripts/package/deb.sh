@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Makes the Debian package of a program that is built already, and prints where it lies.
-# Usage: scripts/package/deb.sh PROGRAM FOLDER.
+# Usage: scripts/package/deb.sh PROGRAM DIRECTORY.
 set -euo pipefail
 [ $# -eq 2 ] || { sed -n '2,3s/^# //p' "$0" >&2; exit 2; }
 program=$(realpath "$1")

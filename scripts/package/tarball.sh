@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Packs a program that is built already, with units and pages, to be unpacked in /usr/local. Prints where the tarball lies.
-# Usage: scripts/package/tarball.sh PROGRAM FOLDER
+# Usage: scripts/package/tarball.sh PROGRAM DIRECTORY
 set -euo pipefail
 [ $# -eq 2 ] || { sed -n '2,3s/^# //p' "$0" >&2; exit 2; }
 program=$(realpath "$1")

@@ -2,8 +2,8 @@
 # Proves the README's commands on a bare Debian: a base system made by debootstrap, with Rust and nothing else, holds a
 # clone of HEAD and runs them there, from the first package to the verdict. Needs root and debootstrap.
 #
-# Usage: scripts/test/bare-debian.sh FOLDER [PACKAGE...] [-- COMMAND...]
-#   FOLDER    where the system goes; it is kept, and a second run goes on with what is compiled there
+# Usage: scripts/test/bare-debian.sh DIR [PACKAGE...] [-- COMMAND...]
+#   DIR       where the system goes; it is kept, and a second run goes on with what is compiled there
 #   PACKAGE   what the machine has besides, for example llvm-14-dev
 #   COMMAND   `make demo` unless told otherwise
 set -euo pipefail

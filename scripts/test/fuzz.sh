@@ -5,7 +5,7 @@
 # Usage: scripts/test/fuzz.sh [SECONDS]           each target for SECONDS (20)
 #        scripts/test/fuzz.sh SECONDS TARGET…     these only
 #        scripts/test/fuzz.sh build               builds them
-#        scripts/test/fuzz.sh seeds               writes the seeds in tests/fuzz/corpus anew
+#        scripts/test/fuzz.sh seeds               regenerates the seeds in tests/fuzz/corpus
 #
 # Runs of a minute and more draw their seed, begin with what earlier ones found, below the target folder, and leave
 # there what reaches new code. Shorter ones, such as those of CI, start from a fixed seed and the corpus alone. Inputs

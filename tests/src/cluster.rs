@@ -275,7 +275,7 @@ pub fn under_load_with(
     let mut arriving = Plan { renews_when_due: renew_after.is_some(), ..newcomers(cluster, 50, LOAD_MAX) };
     arriving.behaviour.renew_after = renew_after;
     let regulars = Run::start(renewing(cluster, 300, LOAD_MAX)).expect("clients that renew");
-    let arrivals = Run::start(arriving).expect("clients that come anew");
+    let arrivals = Run::start(arriving).expect("new clients");
     wait_for_renewals(&regulars, 300);
     let before = cluster
         .wait_until("600 committed leases", TIMEOUT, |cluster| {

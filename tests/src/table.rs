@@ -1,4 +1,4 @@
-//! Tables that tests fill. They are stored in `test-tables` in cargo's target folder, and `make test-system` prints them.
+//! Tables that tests fill. They are stored in `test-tables` in cargo's target directory, and `make test-system` prints them.
 //!
 //! Columns are separated by ` | `. A line replaces an older one with the same key, so a single test renews only its own
 //! lines. Several tests may write at once.

@@ -176,7 +176,7 @@ async fn child(data: &str) {
                 let stopped = running.node.stopped();
                 until("the reason", || stopped.borrow().is_some()).await;
                 println!("stopped {}", stopped.borrow().clone().unwrap());
-                println!("proposer was told {error}");
+                println!("the proposal failed: {error}");
                 return;
             }
         }

@@ -1,6 +1,6 @@
 //! Integration tests with real processes.
 //!
-//! `make test` runs those that need only loopback. The others are marked `#[ignore]` with the reason, and
+//! `make test` runs those that need only loopback. The others are ignored with a reason, and
 //! `make test-system` runs them. See CONTRIBUTING.md.
 
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]

@@ -1,4 +1,4 @@
-//! Files of released versions can be opened without loss: data folders of store nodes, and exports.
+//! Files of released versions can be opened without loss: data directories of store nodes, and exports.
 //!
 //! They are in `released`, together with the output of that version about them.
 
@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::site::{STORES, add, admin, ask, says, until};
 
-/// The folders of all released versions.
+/// The directories of all released versions.
 fn released() -> Vec<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("released");
     let mut found: Vec<PathBuf> = std::fs::read_dir(&root)

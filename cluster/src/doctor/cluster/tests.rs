@@ -1,4 +1,4 @@
-//! The judgement of a cluster, on facts written by hand. tests/tests/integration/doctor plants real faults.
+//! The checks of a cluster, on facts written by hand. tests/tests/integration/doctor plants real faults.
 
 use leasehold_proto::v1;
 

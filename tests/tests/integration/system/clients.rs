@@ -3,7 +3,7 @@
 //!
 //! The cases are in `leasehold_tests::clients`. This file names them by requirement and decides which of them share a
 //! lab. The tests may run in parallel: each has its own lab, and mostly waits. All rows are in
-//! `test-tables/clients.table` in cargo's target folder.
+//! `test-tables/clients.table` in cargo's target directory.
 
 use leasehold_tests::clients::decline::decline;
 use leasehold_tests::clients::information::information;
