@@ -1,5 +1,7 @@
 # `make help` lists the targets. CONTRIBUTING.md describes the profiles and the tiers of tests.
 export CARGO_TARGET_DIR ?= $(CURDIR)/target
+# scripts/build/rocksdb.sh chooses the library. librocksdb-sys would override it or fail with these settings.
+unexport ROCKSDB_STATIC ROCKSDB_COMPILE $(if $(ROCKSDB_LIB_DIR),,ROCKSDB_LIB_DIR)
 DEBUG := $(CARGO_TARGET_DIR)/debug/leasehold
 RELEASE := $(CARGO_TARGET_DIR)/release/leasehold
 # Tests that measure run optimised. What follows this selects them by name.
@@ -81,6 +83,7 @@ package-test: package-binary ## install, upgrade and remove them under systemd (
 ##@ Long tests that CI leaves out
 
 soak: ## the simulation with new seeds (SOAK_SECS=600, or SOAK_SEEDS)
+	@$(SETUP)
 	LEASEHOLD_SOAK_SECS=$(if $(SOAK_SEEDS),,$(SOAK_SECS)) LEASEHOLD_SOAK_SEEDS=$(SOAK_SEEDS) \
 		cargo test --release --locked --test sim -- --ignored --nocapture soak::
 

@@ -50,7 +50,7 @@ compile() { # unit, flags...
 }
 export -f compile
 # The largest first, so that the last ones end together.
-sort -rn "$work/units" | cut -d' ' -f2- | xargs -P "$(nproc)" -I{} bash -c 'compile "$@"' compile {} "${flags[@]}"
+sort -rn "$work/units" | cut -d' ' -f2- | xargs -d '\n' -P "$(nproc)" -I{} bash -c 'compile "$@"' compile {} "${flags[@]}"
 ar crs "$work/librocksdb.a" "$work"/*.o
 mv "$work/librocksdb.a" "$directory/"
 rm -rf "$work"

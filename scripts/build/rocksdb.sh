@@ -23,7 +23,7 @@ choose() { # origin, library
 
 # Succeeds if a program that is linked with the library can create a database with LZ4. Otherwise prints why not.
 probe() { # library
-    [ -e "$1" ] || { echo "it has no librocksdb.so" && return 1; }
+    [ -e "$1" ] || { echo "$1 does not exist" && return 1; }
     rm -rf "$work/db"
     cc scripts/build/rocksdb-probe.c "$1" -Wl,-rpath,"${1%/*}" -Wl,--allow-shlib-undefined -o "$work/probe" 2>&1 || return
     "$work/probe" "$work/db" 2>&1 || return

@@ -88,6 +88,8 @@ if ! command -v cargo >/dev/null 2>&1; then
 fi
 if [ "${#missing[@]}" -eq 0 ]; then exit 0; fi
 
+command -v apt-get >/dev/null ||
+    { echo "Install this system's equivalents of these Debian packages, then try again: ${missing[*]}" >&2 && exit 1; }
 line="apt-get install -y --no-install-recommends ${missing[*]}"
 if [ "$(id -u)" -eq 0 ]; then
     run=()

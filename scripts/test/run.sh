@@ -30,8 +30,8 @@ step() { # name, description, command...
 }
 
 quick() {
-    step simulation "both cores under simulated faults (about 2 minutes)" "${cargo_test[@]}" simulation:: &
-    step tests "unit tests, then real processes on loopback (about 4 minutes)" "${cargo_test[@]}" --skip simulation::
+    step simulation "clusters under simulated faults (about a minute)" "${cargo_test[@]}" simulation:: &
+    step tests "unit tests, then real processes on loopback (about 5 minutes)" "${cargo_test[@]}" --skip simulation::
     wait
 }
 
@@ -59,5 +59,6 @@ system() {
     cat "$target"/test-tables/*.table "$logs/fuzz.out" 2>/dev/null
 }
 
+echo "To follow the tests: tail -f $logs/*.out"
 "$tier"
 scripts/test/summary.sh "$logs" "$SECONDS"

@@ -9,6 +9,8 @@ failed=(*.failed) skipped=(*.skipped)
 for step in "${failed[@]%.failed}"; do
     printf '\n---- %s ----\n' "$step"
     sed -n '/^failures:$/,/^test result/p' "$step.out" | grep . || tail -n 40 "$step.out" "$step.err"
+    # A test binary that crashes or times out lists no failures.
+    grep -hE 'signal|overflowed its stack|running for over' "$step.out" "$step.err" | grep -v ' \.\.\. '
 done
 
 printf '\nSummary after %d s; logs are in %s\n' "$2" "$1"
@@ -17,12 +19,9 @@ sed -nE 's/^test (.*) \.\.\. FAILED.*/  failed: \1/p' ./*.out
 sed -nE 's/^test .* \.\.\. ignored, //p' ./*.out | sed '/make /!s/$/: make test-system/' | sort | uniq -c | sort -rn |
     sed -E 's/^ *([0-9]+)/  \1 skipped,/'
 for step in "${skipped[@]}"; do echo "  skipped step $(<"$step")"; done
-for step in "${failed[@]%.failed}"; do echo "  failed step $step"; done
 awk '/^test result/ { passed += $4; failed += $6; skipped += $8 }
-    END { printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped; exit !passed }' ./*.out || exit
+    END { printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped; exit !passed }' ./*.out || failed+=("(no test passed)")
 
-if [ "${CI:-}" = true ] && [ ${#skipped[@]} -gt 0 ]; then
-    echo "In CI a skipped step is a failure." >&2
-    exit 1
-fi
-[ ${#failed[@]} = 0 ]
+[ "${CI:-}" != true ] || failed+=("${skipped[@]/%.skipped/ (skipped in CI)}")
+[ ${#failed[@]} = 0 ] || { echo "FAILED steps: ${failed[*]%.failed}" && exit 1; }
+[ ${#skipped[@]} = 0 ] || echo "INCOMPLETE: ${#skipped[@]} steps were skipped, and their tests are not counted"

@@ -2,7 +2,7 @@
 //!
 //! Measures a Solicit and a Renew of one of many known clients, a Request of a new one, and the extra cost of a message
 //! that waits in the admission queue among a thousand others. The goal for the whole exchange, kernel included, is a
-//! few microseconds. Run with `cargo bench -p leasehold-frontend --bench packet_path`.
+//! few microseconds. Run with `cargo bench --features bench --bench packet_path`.
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use leasehold_frontend::codec::wire::{msg, opt};

@@ -72,8 +72,8 @@ fn read(text: &str) -> Result<AnyConfig, ConfigErrors> {
     AnyConfig::from_source(&Source::new(Path::new("etc/leasehold.toml"), text))
 }
 
-/// Checks what must hold for any text.
-fn judge(text: &str) {
+/// Checks what must hold for any text. Returns whether it is accepted.
+fn judge(text: &str) -> bool {
     let lines = text.lines().count().max(1) + 1;
     match read(text) {
         Err(ConfigErrors(errors)) => {
@@ -82,6 +82,7 @@ fn judge(text: &str) {
                 assert!((1..=lines).contains(&error.line), "line {} of {lines}: {error}\n{text}", error.line);
                 assert!(!error.message.is_empty(), "{error}\n{text}");
             }
+            false
         }
         Ok(config) => {
             let printed = config.to_toml().expect("what was read can be printed");
@@ -90,6 +91,7 @@ fn judge(text: &str) {
                     read(&printed).unwrap_or_else(|errors| panic!("{errors}\n{printed}\nfrom\n{text}"));
                 assert_eq!(again.to_toml().expect("printed before"), printed, "from\n{text}");
             }
+            true
         }
     }
 }
@@ -169,8 +171,7 @@ fn sec_06_values_nested_without_end_are_refused() {
         for depth in [10, 100, 10_000, 100_000] {
             for before in ["[[link]]\nname = ", ""] {
                 let text = format!("{before}{}\n", open.repeat(depth));
-                assert!(read(&text).is_err(), "{depth} times {open}");
-                judge(&text);
+                assert!(!judge(&text), "{depth} times {open}");
             }
         }
     }
