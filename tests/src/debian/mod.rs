@@ -1,7 +1,7 @@
 //! Third-party programs for tests, unpacked privately from Debian packages.
 //!
 //! A program of [`PACKAGES`] that is not installed on this machine is downloaded with `apt-get download`, and unpacked
-//! with `dpkg -x` into a cache folder beside cargo's target directory. Nothing is ever installed: no maintainer script
+//! with `dpkg -x` into a cache directory beside cargo's target directory. Nothing is ever installed: no maintainer script
 //! runs, no service starts, no file outside the cache is written. A cached program is complete, since it is unpacked
 //! elsewhere and then renamed into place. One file lock makes parallel tests and processes wait for each other.
 //! `apt-get update` runs only when a download has failed, and only as root. To fetch newer packages, delete the folder

@@ -103,7 +103,7 @@ impl Fault {
         }
     }
 
-    /// Two lost data folders of three need a restore, which `integration/refounding.rs` tries.
+    /// Two lost data directories of three need a restore, which `integration/refounding.rs` tries.
     fn goes_with(self, other: Self) -> bool {
         let is_twice = matches!(
             (self, other),
