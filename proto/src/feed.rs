@@ -40,10 +40,10 @@ pub enum FeedError {
     #[error("{0}")]
     NotConfigured(String),
     /// No node that answers remembers so far back.
-    #[error("the store does not remember the changes since then")]
+    #[error("the store no longer has the changes since that position")]
     TooOld,
     /// Each node with its reason. It may work later.
-    #[error("no store node answers: {0}")]
+    #[error("no store node is available: {0}")]
     Unavailable(String),
 }
 
@@ -117,7 +117,7 @@ impl Feed {
                     return Err(FeedError::NotConfigured(status.message().to_owned()));
                 }
                 Err(status) if status.code() == Code::Unimplemented => {
-                    problems.push(format!("{address}: it runs an older release: upgrade it"));
+                    problems.push(format!("{address}: the node runs an older release; upgrade it"));
                 }
                 Err(status) => {
                     is_too_old |= status.code() == Code::OutOfRange;
@@ -130,7 +130,7 @@ impl Feed {
 }
 
 fn silent() -> Status {
-    Status::deadline_exceeded("it is silent")
+    Status::deadline_exceeded("timed out waiting for a response")
 }
 
 /// The answer to a query.

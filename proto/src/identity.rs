@@ -81,20 +81,20 @@ impl FromStr for Role {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityError {
     /// The text is not `leasehold://CLUSTER/ROLE/NAME`.
-    #[error("`{given}` is not an identity: write leasehold://CLUSTER/ROLE/NAME")]
+    #[error("invalid identity `{given}`: expected leasehold://CLUSTER/ROLE/NAME")]
     Malformed {
         /// The text as found.
         given: String,
     },
     /// The role is none of the five.
-    #[error("`{given}` is not a role: use store, frontend, admin, operator or viewer")]
+    #[error("unknown role `{given}`: expected store, frontend, admin, operator or viewer")]
     UnknownRole {
         /// The text as found.
         given: String,
     },
     /// A cluster or node name is not strict.
     #[error(
-        "{what} `{given}` is not usable: use 1 to 63 characters out of lowercase letters, digits, `-` and `.`"
+        "invalid {what} `{given}`: use 1 to 63 lowercase letters, digits, `-` or `.`"
     )]
     BadName {
         /// `cluster name` or `node name`.
@@ -103,16 +103,16 @@ pub enum IdentityError {
         given: String,
     },
     /// The certificate cannot be read at all.
-    #[error("the certificate cannot be read: {detail}")]
+    #[error("cannot parse the certificate: {detail}")]
     Unreadable {
         /// What the parser said.
         detail: String,
     },
     /// The certificate has no identity.
-    #[error("the certificate carries no leasehold:// identity: issue it with `leasehold certs issue`")]
+    #[error("the certificate has no leasehold:// identity; issue one with `leasehold certs issue`")]
     Missing,
     /// The certificate has several identities.
-    #[error("the certificate carries more than one leasehold:// identity: issue one certificate per node")]
+    #[error("the certificate has more than one leasehold:// identity; issue one certificate per node")]
     Ambiguous,
     /// The peer belongs to another cluster.
     #[error("{peer} belongs to cluster `{theirs}`, but this is cluster `{ours}`")]
@@ -125,7 +125,7 @@ pub enum IdentityError {
         peer: String,
     },
     /// The server reached is not the one that was wanted.
-    #[error("reached {found}, but wanted {wanted}")]
+    #[error("connected to {found}, but expected {wanted}")]
     UnexpectedServer {
         /// The expected identity. `*` stands for any name.
         wanted: String,
@@ -252,7 +252,7 @@ impl Caller {
         match self.identity() {
             Some(identity) if identity.role() != role || identity.name() != name => {
                 Err(Status::permission_denied(format!(
-                    "{identity} may not act as {role} `{name}`: use that node's own certificate"
+                    "{identity} may not act as {role} `{name}`; use that node's own certificate"
                 )))
             }
             _ => Ok(()),
@@ -285,13 +285,13 @@ pub fn caller<T>(request: &Request<T>) -> Option<&Identity> {
 /// name and the roles that are allowed.
 pub fn require_role<T>(request: &Request<T>, allowed: &[Role]) -> Result<Caller, Status> {
     let Some(peer) = request.extensions().get::<PeerInfo>() else {
-        return Err(Status::unauthenticated("this connection proved no identity"));
+        return Err(Status::unauthenticated("the connection is not authenticated"));
     };
     match peer.caller.identity() {
         Some(identity) if !allowed.contains(&identity.role()) => {
             let roles: Vec<&str> = allowed.iter().map(|role| role.as_str()).collect();
             Err(Status::permission_denied(format!(
-                "{identity} may not do this: it needs a certificate of role {}",
+                "permission denied for {identity}: requires a certificate with role {}",
                 roles.join(" or ")
             )))
         }

@@ -23,19 +23,19 @@ pub struct Geometry {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum GeometryError {
     /// The first lies above the last.
-    #[error("the first address lies above the last")]
+    #[error("the first address is greater than the last")]
     Reversed,
     /// More than 2^64 slots.
-    #[error("a pool holds at most 2^64 addresses or prefixes")]
+    #[error("a pool can contain at most 2^64 addresses or prefixes")]
     TooLarge,
     /// First or last is not on a boundary of the delegated length.
     #[error("first and last must be prefixes of the delegated length")]
     Unaligned,
     /// The prefix length is not valid.
-    #[error("a delegated length is 1 to 128 bits")]
+    #[error("the delegated length must be from 1 to 128")]
     Length,
     /// The range size is not valid.
-    #[error("a range holds 2^0 to 2^32 addresses or prefixes")]
+    #[error("the range size must be from 1 to 2^32 addresses or prefixes")]
     RangeBits,
 }
 
@@ -121,7 +121,7 @@ impl Geometry {
     /// When the slot lies past the pool's end: a bug of the caller.
     #[must_use]
     pub fn prefix_at(&self, slot: u64) -> Prefix {
-        assert!(slot <= self.last_slot, "slot {slot} lies past the pool's last, {}", self.last_slot);
+        assert!(slot <= self.last_slot, "index {slot} exceeds the pool's last index, {}", self.last_slot);
         let bits = self.first + (u128::from(slot) << (128 - u32::from(self.length_bits)));
         Prefix::containing(bits, u32::from(self.length_bits))
             .expect("the length was checked when the pool was made")

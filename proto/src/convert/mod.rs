@@ -29,16 +29,16 @@ pub enum ConvertError {
     #[error("`{0}`: {1}")]
     Undecodable(&'static str, prost::DecodeError),
     /// An enumeration value this version does not know.
-    #[error("{1} is not a known value of `{0}`")]
+    #[error("unknown value {1} for `{0}`")]
     Unknown(&'static str, i64),
     /// An address that is not 16 octets.
-    #[error("`{0}` must be 16 octets, not {1}")]
+    #[error("`{0}` must be 16 bytes, not {1}")]
     AddressLength(&'static str, usize),
     /// A secret of the wrong length. The error does not show its octets.
-    #[error("`{0}` must be 32 octets, not {1}")]
+    #[error("`{0}` must be 32 bytes, not {1}")]
     SecretLength(&'static str, usize),
     /// A link-layer address of an impossible length.
-    #[error("a link-layer address is 1 to {max} octets long, not {0}", max = crate::trace::LINK_LAYER_LEN_MAX)]
+    #[error("a link-layer address must be 1 to {max} bytes long, not {0}", max = crate::trace::LINK_LAYER_LEN_MAX)]
     LinkLayerLength(usize),
     /// A DUID of an impossible length.
     #[error(transparent)]

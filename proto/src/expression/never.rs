@@ -49,7 +49,7 @@ fn why_not<'e>(need: Need<'e>, earlier: &[Option<&'e Expression>]) -> Option<Str
                     return Some(format!("{} {why}", words(need)));
                 }
                 if let Some(other) = needs[..at.min(NEEDS_MAX)].iter().find(|other| excludes(**other, need)) {
-                    return Some(format!("{} and {} exclude each other", words(*other), words(need)));
+                    return Some(format!("{} and {} are mutually exclusive", words(*other), words(need)));
                 }
             }
         }
@@ -119,27 +119,27 @@ fn alone(test: &Test, atom: &Atom, outcome: bool) -> Option<String> {
         let (least, most) = lengths.into_inner();
         let has = if least == most { least.to_string() } else { format!("at most {most}") };
         let hint = match (least, most) {
-            (4, 4) => ": write a number in decimal, without quotes",
-            (16, 16) => ": write an address without quotes",
+            (4, 4) => "; write numbers in decimal, without quotes",
+            (16, 16) => "; write addresses without quotes",
             _ => "",
         };
-        return Some(format!("compares {has} octets with {}{hint}", constant.len()));
+        return Some(format!("compares values of different lengths ({has} and {} bytes){hint}", constant.len()));
     }
     let has = |is: fn(&u8) -> bool| constant.iter().any(is);
     Some(
         match value {
             Value::Packet(PacketField::MessageType) if !matches!(constant, [0, 0, 0, kind] if SERVED.contains(kind)) => {
-                "names no type of the messages that clients send"
+                "does not match any message type that clients send"
             }
             Value::Call(Function::Lowercase | Function::NameText, _) if has(u8::is_ascii_uppercase) => {
-                "compares small letters with capitals"
+                "compares a lowercase value with uppercase letters"
             }
-            Value::Call(Function::Uppercase, _) if has(u8::is_ascii_lowercase) => "compares capitals with small letters",
+            Value::Call(Function::Uppercase, _) if has(u8::is_ascii_lowercase) => "compares an uppercase value with lowercase letters",
             Value::Call(Function::Hexstring, values)
                 if matches!(&values[1], Value::Constant(between) if !between.iter().any(u8::is_ascii_uppercase))
                     && has(u8::is_ascii_uppercase) =>
             {
-                "compares with capitals, and hexstring() writes small letters"
+                "compares the lowercase output of hexstring() with uppercase letters"
             }
             _ => return None,
         }

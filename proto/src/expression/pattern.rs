@@ -20,13 +20,13 @@ pub(super) struct Pattern {
 impl Pattern {
     pub(super) fn new(text: &str) -> Result<Self, String> {
         if text.len() > LEN_MAX {
-            return Err(format!("it is longer than {LEN_MAX} octets"));
+            return Err(format!("longer than {LEN_MAX} bytes"));
         }
         // Whether the library has Unicode's tables depends on the build, and all nodes must accept the same patterns.
         let mut flags =
             text.split("(?").skip(1).map(|rest| rest.chars().take_while(char::is_ascii_alphabetic));
         if flags.any(|mut flags| flags.any(|flag| flag == 'u')) {
-            return Err("it is matched against octets: leave the flag `u` out".to_owned());
+            return Err("the `u` flag is not supported, because patterns match bytes".to_owned());
         }
         let syntax = syntax::Config::new().unicode(false).utf8(false);
         // The pattern is read alone first, so that it cannot close the group around it.

@@ -120,24 +120,24 @@ pub(super) fn check(wire: &v1::Network, fail: &mut dyn FnMut(NetworkError)) -> O
         }
     }
     if raw.frontends.is_empty() {
-        complain("frontends", "names no frontend: list those among which the store may choose".to_owned());
+        complain("frontends", "must list at least one frontend".to_owned());
     }
     if !SHARDS.contains(&raw.shards) || !raw.shards.is_power_of_two() {
         complain("shards", "must be 2, 4, 8 or 16".to_owned());
     }
     if raw.buckets() == v1::BucketMode::Unspecified {
-        complain("buckets", "is `hot-standby` or `load-balancing`".to_owned());
+        complain("buckets", "must be `hot-standby` or `load-balancing`".to_owned());
     }
     if raw.answering() == v1::Answering::Unspecified {
-        complain("answering", "is `buckets` or `any`".to_owned());
+        complain("answering", "must be `buckets` or `any`".to_owned());
     }
     if raw.preference > u32::from(u8::MAX) {
-        complain("preference", "is from 0 to 255".to_owned());
+        complain("preference", "must be from 0 to 255".to_owned());
     }
     for (i, relationship) in wire.relationships.iter().enumerate() {
         if is_server_name(&relationship.name) {
             let message =
-                format!("`{}` is the name of one that the store makes: choose another", relationship.name);
+                format!("`{}` is reserved for relationships created by [auto]; choose another name", relationship.name);
             fail(NetworkError { item: Item::Relationship(i), field: "name", option: None, message });
         }
     }

@@ -225,10 +225,10 @@ pub const POOL: &[Key<v1::Pool>] = &[
     ),
     key("range_size", Notation::PowerOfTwo, Maybe(|p| &mut p.range_bits), Derived),
     key("allocator", Notation::Word(["hashed", "in-order"]), Choice(|p| &mut p.allocator), Filled(1)),
-    key("reserve", Notation::Share("the pool, as 0.3"), Maybe(|p| &mut p.reserve_permille), Nothing),
+    key("reserve", Notation::Share("the pool, such as 0.3"), Maybe(|p| &mut p.reserve_permille), Nothing),
     key(
         "cache_threshold",
-        Notation::Share("the valid lifetime, as 0.25"),
+        Notation::Share("the valid lifetime, such as 0.25"),
         Maybe(|p| &mut p.cache_permille),
         Nothing,
     ),

@@ -19,7 +19,7 @@ pub fn decode(ty: &Type, data: &[u8]) -> Result<Value, String> {
     let value = read(ty, &mut rest)?;
     match rest.len() {
         0 => Ok(value),
-        left => Err(format!("has {left} octets too many")),
+        left => Err(format!("has {left} trailing bytes")),
     }
 }
 
@@ -28,14 +28,14 @@ fn read(ty: &Type, data: &mut &[u8]) -> Result<Value, String> {
         Type::Unsigned { octets, min, max } => {
             let number = take(data, *octets)?.iter().fold(0, |n, octet| (n << 8) | u32::from(*octet));
             if !(*min..=*max).contains(&number) {
-                return Err(format!("is {number}, and must be from {min} to {max}"));
+                return Err(format!("must be from {min} to {max}, but is {number}"));
             }
             Value::Integer(number.into())
         }
         Type::Bool => match take(data, 1)? {
             [0] => Value::Bool(false),
             [1] => Value::Bool(true),
-            _ => return Err("is neither 0 nor 1".to_owned()),
+            _ => return Err("must be 0 or 1".to_owned()),
         },
         Type::Empty => Value::Bool(true),
         Type::Address => Value::Text(Ipv6Addr::from(fixed::<16>(data)?).to_string()),
@@ -44,9 +44,9 @@ fn read(ty: &Type, data: &mut &[u8]) -> Result<Value, String> {
         Type::Prefix4 => read_prefix4(data)?,
         Type::Name => Value::Text(read_name(data)?),
         Type::String => {
-            let text = std::str::from_utf8(std::mem::take(data)).map_err(|_| "is not UTF-8".to_owned())?;
+            let text = std::str::from_utf8(std::mem::take(data)).map_err(|_| "is not valid UTF-8".to_owned())?;
             if text.is_empty() || text.contains('\0') {
-                return Err("is empty, or holds a NUL".to_owned());
+                return Err("is empty or contains a NUL character".to_owned());
             }
             Value::Text(text.to_owned())
         }
@@ -58,7 +58,7 @@ fn read(ty: &Type, data: &mut &[u8]) -> Result<Value, String> {
                 values.push(read(item, data).map_err(|error| format!("{place}: {error}"))?);
             }
             if *some && values.is_empty() {
-                return Err("has no octets".to_owned());
+                return Err("must not be empty".to_owned());
             }
             Value::List(values)
         }
@@ -72,13 +72,13 @@ fn read(ty: &Type, data: &mut &[u8]) -> Result<Value, String> {
 }
 
 fn take<'d>(data: &mut &'d [u8], len: usize) -> Result<&'d [u8], String> {
-    let (taken, rest) = data.split_at_checked(len).ok_or_else(|| "ends too early".to_owned())?;
+    let (taken, rest) = data.split_at_checked(len).ok_or_else(|| "is truncated".to_owned())?;
     *data = rest;
     Ok(taken)
 }
 
 fn fixed<const LEN: usize>(data: &mut &[u8]) -> Result<[u8; LEN], String> {
-    let (taken, rest) = data.split_first_chunk().ok_or_else(|| "ends too early".to_owned())?;
+    let (taken, rest) = data.split_first_chunk().ok_or_else(|| "is truncated".to_owned())?;
     *data = rest;
     Ok(*taken)
 }
@@ -86,7 +86,7 @@ fn fixed<const LEN: usize>(data: &mut &[u8]) -> Result<[u8; LEN], String> {
 fn read_prefix(data: &mut &[u8]) -> Result<Value, String> {
     let [len] = fixed(data)?;
     if len > 128 {
-        return Err(format!("a prefix of {len} bits cannot be"));
+        return Err(format!("invalid prefix length {len}"));
     }
     let mut octets = [0; 16];
     let given = take(data, usize::from(len).div_ceil(8))?;
@@ -114,7 +114,7 @@ fn read_name(data: &mut &[u8]) -> Result<String, String> {
         if len == 0 {
             break;
         }
-        let label = std::str::from_utf8(take(data, len.into())?).map_err(|_| "is not a name".to_owned())?;
+        let label = std::str::from_utf8(take(data, len.into())?).map_err(|_| "is not a valid domain name".to_owned())?;
         labels.push(label);
     }
     let name = labels.join(".");
@@ -122,7 +122,7 @@ fn read_name(data: &mut &[u8]) -> Result<String, String> {
     let encoded = encode_name(&name)?;
     let octets: usize = labels.iter().map(|label| label.len() + 1).sum();
     let whole = encoded.len() == octets + 1 && labels.iter().all(|label| !label.contains('.'));
-    if whole { Ok(name) } else { Err("is not a name".to_owned()) }
+    if whole { Ok(name) } else { Err("is not a valid domain name".to_owned()) }
 }
 
 fn read_record(fields: &[Field], required: usize, data: &mut &[u8]) -> Result<Value, String> {
@@ -158,10 +158,10 @@ fn read_sub_options(known: &[SubOption], one: bool, data: &mut &[u8]) -> Result<
         let len = u16::from_be_bytes(fixed(data)?);
         let content = take(data, len.into()).map_err(|error| format!("sub-option {code}: {error}"))?;
         if instances.last().is_some_and(|(before, _)| *before > code) {
-            return Err(format!("sub-option {code} stands after a higher code"));
+            return Err(format!("sub-option {code} is out of order; codes must be in ascending order"));
         }
         if one && SubOption::by_code(known, code).is_none() {
-            return Err(format!("sub-option {code} is not known"));
+            return Err(format!("unknown sub-option {code}"));
         }
         instances.push((code, content));
     }

@@ -116,7 +116,7 @@ impl Dictionary {
             }
         }
         if definitions.len() > DEFINITIONS_MAX {
-            let message = format!("there are {}, and at most {DEFINITIONS_MAX} may be", definitions.len());
+            let message = format!("too many option definitions: {} (the limit is {DEFINITIONS_MAX})", definitions.len());
             errors.push(DefinitionError { index: DEFINITIONS_MAX, field: "name", message });
         }
         dictionary.vendor = vendor_types(&dictionary.defined);
@@ -130,22 +130,22 @@ impl Dictionary {
             && name.len() <= 63;
         if !is_word {
             let message = format!(
-                "`{name}` is not usable: write 1 to 63 lowercase letters, digits and `_`, a letter first"
+                "invalid name `{name}`: use 1 to 63 lowercase letters, digits or `_`, starting with a letter"
             );
             return Err(("name", message));
         }
-        let code = u16::try_from(raw.code).map_err(|_| ("code", "is at most 65535".to_owned()))?;
+        let code = u16::try_from(raw.code).map_err(|_| ("code", "must be at most 65535".to_owned()))?;
         let mut alike = self.defined.iter().filter(|other| other.enterprise == raw.enterprise);
         if let Some(other) = alike.find(|other| other.name == *name || other.code == code) {
             let field = if other.name == *name { "name" } else { "code" };
-            return Err((field, format!("`{}` with code {} is defined already", other.name, other.code)));
+            return Err((field, format!("`{}` with code {} is already defined", other.name, other.code)));
         }
         if raw.enterprise.is_none() {
             if !catalogue::may_be_defined(name) || KEYWORDS.contains(&name.as_str()) {
                 return Err(("name", taken(name)));
             }
             if let Some(entry) = catalogue::by_code(code) {
-                return Err(("code", format!("{code} is `{}`, which needs no definition", entry.name)));
+                return Err(("code", format!("{code} is the built-in option `{}`, which needs no definition", entry.name)));
             }
             if let Some(reserved) = catalogue::reserved(code) {
                 return Err(("code", format!("{code} cannot be configured: {}", reserved.what)));
@@ -190,9 +190,9 @@ impl Dictionary {
                 let defined = self.defined.iter().filter(|d| d.enterprise.is_none()).map(|d| d.name.as_str());
                 let meant = name_elsewhere(name).or_else(|| nearest(name, known.chain(defined)));
                 let message = match meant {
-                    Some(meant) => format!("is not a known option: did you mean `{meant}`?"),
+                    Some(meant) => format!("unknown option: did you mean `{meant}`?"),
                     None => {
-                        "is not a known option: define it by [[option]], or write it under `raw` by its code"
+                        "unknown option; define it with [[option]], or set it by code under `raw`"
                             .to_owned()
                     }
                 };
@@ -224,7 +224,7 @@ impl Dictionary {
                 entries.iter().map(one).collect()
             }
             (Form::ByEnterprise, value) => {
-                Err(format!("must be a table of values by enterprise number, not {}", value.kind()).into())
+                Err(format!("must be a table keyed by enterprise number, not {}", value.kind()).into())
             }
         }
     }
@@ -355,13 +355,13 @@ impl Dictionary {
     }
 
     fn check_value(&self, code: u32, data: &[u8]) -> Result<(), String> {
-        let code = u16::try_from(code).map_err(|_| "a code is from 1 to 65535".to_owned())?;
+        let code = u16::try_from(code).map_err(|_| "the code must be from 1 to 65535".to_owned())?;
         if let Some(reserved) = catalogue::reserved(code) {
             return Err(format!("cannot be configured: {}", reserved.what));
         }
         if data.len() > DATA_LEN_MAX {
             let len = data.len();
-            return Err(format!("is {len} octets long, and at most {DATA_LEN_MAX} ever fit into an answer"));
+            return Err(format!("is {len} bytes long; at most {DATA_LEN_MAX} fit in a response"));
         }
         match self.coded(code) {
             None => Ok(()),
@@ -394,7 +394,7 @@ pub fn refused_since(definition: &v1::OptionDefinition) -> Option<(&'static str,
 }
 
 fn taken(name: &str) -> String {
-    format!("`{name}` has a meaning of its own: choose another name")
+    format!("`{name}` is a reserved name; choose another")
 }
 
 /// The rules of an option in the catalogue that earlier releases did not have.
@@ -435,7 +435,7 @@ fn check_type(ty: &Type, data: &[u8]) -> Result<Value, String> {
     if encode(ty, &value).map_err(|error| error.to_string())? == data {
         Ok(value)
     } else {
-        Err("is not in the one form that its type has".to_owned())
+        Err("is not in the canonical encoding for its type".to_owned())
     }
 }
 

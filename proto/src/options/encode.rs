@@ -11,7 +11,7 @@ use super::value::{Value, octets_of};
 use crate::words::Prefix;
 
 /// The error for an empty array, table or text. It would be stored as nothing, and nobody would notice.
-pub(super) const EMPTY: &str = "is empty: leave it out";
+pub(super) const EMPTY: &str = "is empty; set a value or omit it";
 
 /// The octets of a value of a type.
 ///
@@ -26,7 +26,7 @@ pub fn encode(ty: &Type, value: &Value) -> Result<Vec<u8>, ValueError> {
 fn write(ty: &Type, value: &Value, out: &mut Vec<u8>) -> Result<(), ValueError> {
     match ty {
         Type::Unsigned { octets, min, max } => {
-            let Value::Integer(number) = value else { return Err(wrong("a whole number", value).into()) };
+            let Value::Integer(number) = value else { return Err(wrong("an integer", value).into()) };
             let number = u32::try_from(*number).ok().filter(|n| (min..=max).contains(&n));
             let number = number.ok_or_else(|| format!("must be from {min} to {max}"))?;
             out.extend(&number.to_be_bytes()[4 - octets..]);
@@ -37,15 +37,15 @@ fn write(ty: &Type, value: &Value, out: &mut Vec<u8>) -> Result<(), ValueError> 
         },
         Type::Empty => match value {
             Value::Bool(true) => {}
-            _ => return Err("has no value: write `true`, or leave it out".to_owned().into()),
+            _ => return Err("this option carries no data; set it to `true` or omit it".to_owned().into()),
         },
         Type::Address => out.extend(parsed::<Ipv6Addr>(value, "an IPv6 address")?.octets()),
         Type::Ipv4 => out.extend(parsed::<Ipv4Addr>(value, "an IPv4 address")?.octets()),
-        Type::Prefix => write_prefix(text(value, "an IPv6 prefix, as 2001:db8::/32")?, out)?,
-        Type::Prefix4 => write_prefix4(text(value, "an IPv4 prefix, as 192.0.2.0/24")?, out)?,
+        Type::Prefix => write_prefix(text(value, "an IPv6 prefix (such as 2001:db8::/32)")?, out)?,
+        Type::Prefix4 => write_prefix4(text(value, "an IPv4 prefix (such as 192.0.2.0/24)")?, out)?,
         Type::Name => out.extend(encode_name(text(value, "a domain name")?)?),
         Type::String => out.extend(checked_text(text(value, "a string")?)?.bytes()),
-        Type::Opaque => out.extend(octets_of(text(value, "octets, as \"0x0102\" or plain text,")?)?),
+        Type::Opaque => out.extend(octets_of(text(value, "bytes (\"0x0102\" or plain text)")?)?),
         Type::List { item, some } => {
             let Value::List(values) = value else { return Err(wrong("an array", value).into()) };
             if *some && values.is_empty() {
@@ -59,7 +59,7 @@ fn write(ty: &Type, value: &Value, out: &mut Vec<u8>) -> Result<(), ValueError> 
             let data = encode(inner, value)?;
             let max = if *octets == 1 { usize::from(u8::MAX) } else { usize::from(u16::MAX) };
             if data.len() > max {
-                return Err(format!("is {} octets long, and at most {max} fit", data.len()).into());
+                return Err(format!("is {} bytes long; the limit is {max}", data.len()).into());
             }
             out.extend(&data.len().to_be_bytes()[size_of::<usize>() - octets..]);
             out.extend(data);
@@ -90,7 +90,7 @@ fn checked_text(text: &str) -> Result<&str, String> {
     if text.is_empty() {
         Err(EMPTY.to_owned())
     } else if text.contains('\0') {
-        Err("holds a NUL, which texts do not end with here".to_owned())
+        Err("must not contain a NUL character".to_owned())
     } else {
         Ok(text)
     }
@@ -106,12 +106,12 @@ fn write_prefix(text: &str, out: &mut Vec<u8>) -> Result<(), String> {
 }
 
 fn write_prefix4(text: &str, out: &mut Vec<u8>) -> Result<(), String> {
-    let fail = || format!("`{text}` is not an IPv4 prefix: write ADDRESS/LENGTH");
+    let fail = || format!("`{text}` is not an IPv4 prefix: expected ADDRESS/LENGTH");
     let (address, len) = text.split_once('/').ok_or_else(fail)?;
     let address: Ipv4Addr = address.parse().map_err(|_| fail())?;
     let len: u8 = len.parse().ok().filter(|len| *len <= 32).ok_or_else(fail)?;
     if has_host_bits4(address, len) {
-        return Err(format!("{address} has bits set past its length of {len}: write them zero"));
+        return Err(format!("{address} has bits set past its length of {len}; set them to zero"));
     }
     out.push(len);
     out.extend(address.octets());
@@ -138,13 +138,13 @@ pub fn encode_name(name: &str) -> Result<Vec<u8>, String> {
             }
             _ => {
                 return Err(format!(
-                    "`{name}` is not a domain name: labels are 1 to 63 letters, digits, `-` or `_`"
+                    "`{name}` is not a domain name: labels must be 1 to 63 letters, digits, `-` or `_`"
                 ));
             }
         }
     }
     out.push(0);
-    if out.len() > 255 { Err(format!("`{name}` is longer than 255 octets")) } else { Ok(out) }
+    if out.len() > 255 { Err(format!("`{name}` is longer than 255 bytes")) } else { Ok(out) }
 }
 
 /// The values of the fields, in their order. They come from a table if the fields have names, otherwise from an array.
@@ -155,22 +155,22 @@ fn field_values<'v>(
     value: &'v Value,
 ) -> Result<Vec<Option<&'v Value>>, String> {
     if fields.iter().all(|field| field.name.is_none()) {
-        let Value::List(values) = value else { return Err(wrong("an array of the fields", value)) };
+        let Value::List(values) = value else { return Err(wrong("an array of fields", value)) };
         if values.len() != required && values.len() != fields.len() {
             let or_all = if required == fields.len() { String::new() } else { format!(" or {required}") };
-            return Err(format!("has {} fields, not {}{or_all}", values.len(), fields.len()));
+            return Err(format!("has {} fields; expected {}{or_all}", values.len(), fields.len()));
         }
         return Ok((0..fields.len()).map(|i| values.get(i)).collect());
     }
     let names = || fields.iter().filter_map(|field| field.name.as_deref());
     let Value::Table(entries) = value else {
         let list = names().collect::<Vec<_>>().join(", ");
-        return Err(wrong(&format!("a table of {list}"), value));
+        return Err(wrong(&format!("a table with the keys {list}"), value));
     };
     for (key, _) in entries {
         if !names().any(|name| name == key) {
             let list = names().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
-            return Err(format!("`{key}` is not known here; known are {list}"));
+            return Err(format!("unknown field `{key}`; expected one of {list}"));
         }
     }
     let find = |name: &str| entries.iter().find(|(key, _)| key == name).map(|(_, value)| value);
@@ -248,12 +248,12 @@ fn unknown_code(known: &[SubOption], one: bool, key: &str) -> Result<u16, String
     let code = key.parse::<u16>().ok().filter(|code| !one && code.to_string() == key);
     match code {
         Some(code) => match SubOption::by_code(known, code) {
-            Some(sub) => Err(format!("`{key}` is called `{}`", sub.name)),
+            Some(sub) => Err(format!("sub-option `{key}` must be set by its name, `{}`", sub.name)),
             None => Ok(code),
         },
-        None if known.is_empty() => Err(format!("`{key}` is not the code of a sub-option")),
-        None if one => Err(format!("`{key}` is not known here; known are {}", list())),
-        None => Err(format!("`{key}` is not known here; known are {}, and codes", list())),
+        None if known.is_empty() => Err(format!("`{key}` is not a sub-option code")),
+        None if one => Err(format!("unknown sub-option `{key}`; expected one of {}", list())),
+        None => Err(format!("unknown sub-option `{key}`; expected {} or a numeric code", list())),
     }
 }
 
@@ -271,7 +271,7 @@ pub(super) fn check_counts(known: &[SubOption], one: bool, codes: &[u16]) -> Res
     }
     for same in codes.chunk_by(|a, b| a == b).filter(|same| same.len() > 1) {
         if let Some(sub) = SubOption::by_code(known, same[0]).filter(|sub| !sub.count.is_list()) {
-            return Err(format!("`{}` stands there {} times", sub.name, same.len()));
+            return Err(format!("`{}` appears {} times, but is allowed only once", sub.name, same.len()));
         }
     }
     Ok(())
@@ -309,7 +309,7 @@ pub(super) fn untyped(value: &Value) -> Result<Vec<Vec<u8>>, ValueError> {
 
 fn untyped_one(value: &Value) -> Result<Vec<u8>, ValueError> {
     let Value::Table(entries) = value else {
-        let wanted = "octets, as \"0x0102\" or plain text, or a table of `type` and `value`,";
+        let wanted = "a table with `type` and `value`, or bytes (\"0x0102\" or plain text)";
         return Ok(octets_of(text(value, wanted)?)?);
     };
     match &entries[..] {
@@ -318,6 +318,6 @@ fn untyped_one(value: &Value) -> Result<Vec<u8>, ValueError> {
             let ty = parsed.map_err(|error| ValueError::from(error).inside(Step::Key(a.clone())))?;
             encode(&ty, value).map_err(|error| error.inside(Step::Key(b.clone())))
         }
-        _ => Err("must be octets, or a table of `type` and `value`".to_owned().into()),
+        _ => Err("must be bytes or a table with `type` and `value`".to_owned().into()),
     }
 }

@@ -142,7 +142,7 @@ impl Type {
     /// What is wrong with it.
     pub fn parse(text: &str) -> Result<Self, String> {
         if text.len() > TEXT_LEN_MAX {
-            return Err(format!("is longer than {TEXT_LEN_MAX} octets"));
+            return Err(format!("is longer than {TEXT_LEN_MAX} bytes"));
         }
         let ty = reader::read(text)?;
         ty.check()?;
@@ -177,11 +177,11 @@ impl Type {
         match self {
             Self::List { item, .. } => {
                 if item.is_open() {
-                    let remedy = "give each a length, as len16(string)*";
-                    return Err(format!("a list cannot tell where one item of open length ends: {remedy}"));
+                    let remedy = "add a length prefix, as in len16(string)*";
+                    return Err(format!("variable-length list items cannot be separated; {remedy}"));
                 }
                 if item.may_be_empty() {
-                    return Err("a list of what has no octets has no end".to_owned());
+                    return Err("list items must be at least one byte long".to_owned());
                 }
                 item.check()
             }
@@ -189,14 +189,14 @@ impl Type {
             Self::Record { fields, required } => check_record(fields, *required),
             Self::SubOptions { known, one } => {
                 if *one && known.is_empty() {
-                    return Err("`one{}` names no sub-option".to_owned());
+                    return Err("`one{}` needs at least one sub-option".to_owned());
                 }
                 for (i, sub) in known.iter().enumerate() {
                     if let Some(other) =
                         known[..i].iter().find(|other| other.code == sub.code || other.name == sub.name)
                     {
                         return Err(format!(
-                            "sub-options {} `{}` and {} `{}` are alike: codes and names are unique",
+                            "sub-options {} `{}` and {} `{}` conflict; codes and names must be unique",
                             other.code, other.name, sub.code, sub.name
                         ));
                     }
@@ -212,21 +212,21 @@ impl Type {
 fn check_record(fields: &[Field], required: usize) -> Result<(), String> {
     let named = fields.iter().filter(|field| field.name.is_some()).count();
     if named != 0 && named != fields.len() {
-        return Err("either all fields of a record have names, or none has".to_owned());
+        return Err("a record cannot mix named and unnamed fields".to_owned());
     }
     for (i, field) in fields.iter().enumerate() {
         if field.ty.is_open() && (i + 1 < fields.len()) {
             return Err(
-                "a field of open length must be the last, or stand inside len8() or len16()".to_owned()
+                "a variable-length field must come last or be wrapped in len8() or len16()".to_owned()
             );
         }
         if let Some(name) = field.name.as_ref().filter(|_| fields[..i].iter().any(|f| f.name == field.name)) {
-            return Err(format!("two fields are called `{name}`"));
+            return Err(format!("duplicate field name `{name}`"));
         }
         field.ty.check()?;
     }
     if required < fields.len() && fields[required..].iter().all(|field| field.ty.may_be_empty()) {
-        return Err("what is in [] may be empty, so that nobody sees whether it is there".to_owned());
+        return Err("the optional part in [] must be at least one byte long, so that its presence can be detected".to_owned());
     }
     Ok(())
 }

@@ -26,7 +26,7 @@ pub(super) fn rule_since(code: u16) -> Option<Rule> {
         95 => Some(|value| {
             let len = prefix_len(value, "default_mapping").filter(|len| *len > 96);
             let refused =
-                |len| format!("is /{len}, and an IPv4 address has to fit in behind it: /96 at most");
+                |len| format!("is /{len}, but must be /96 or shorter to leave room for an IPv4 address");
             len.map_or(Ok(()), |len| wrong("default_mapping", refused(len)))
         }),
         113 => Some(embedding),
@@ -44,15 +44,15 @@ pub(super) fn warning(code: u16, data: &[u8]) -> Option<String> {
             let unusable = |a: &Ipv6Addr| a.is_loopback() || a.is_unspecified() || a.is_multicast();
             return addresses
                 .find(unusable)
-                .map(|address| format!("has {address}, where no client finds a server"));
+                .map(|address| format!("contains {address}, which clients cannot use as a server address"));
         }
-        36 => (3, "what is described, and in which country (RFC 4776)"),
-        63 => (16, "a whole location (RFC 6225)"),
+        36 => (3, "the location type and country code (RFC 4776)"),
+        63 => (16, "a complete location (RFC 6225)"),
         _ => return None,
     };
     let len = data.len();
     (len < least).then(|| {
-        format!("is {len} octets long, and needs {least} at least: {what}; clients pass over a shorter one")
+        format!("is {len} bytes long, but needs at least {least} for {what}; clients will ignore it")
     })
 }
 
@@ -65,7 +65,7 @@ fn embedding(value: &Value) -> Result<(), ValueError> {
     ];
     for (name, allowed, said) in lens {
         if let Some(len) = prefix_len(value, name).filter(|len| !allowed.contains(len)) {
-            return wrong(name, format!("is /{len}, and must be {said}, or ::/0 if unused (RFC 8115 §3)"));
+            return wrong(name, format!("is /{len}, but must be {said}, or ::/0 if unused (RFC 8115 §3)"));
         }
     }
     Ok(())
@@ -101,7 +101,7 @@ fn port_parameters(value: &Value) -> Result<(), ValueError> {
     let (offset, len, psid) = (number(value, "offset"), number(value, "psid_length"), number(value, "psid"));
     if offset + len > PORT_BITS {
         let message = format!(
-            "{len} bits behind an offset of {offset} are more than the {PORT_BITS} of a port (RFC 7598 §4.5)"
+            "{len} bits at offset {offset} do not fit in a {PORT_BITS}-bit port number (RFC 7598 §4.5)"
         );
         return wrong("psid_length", message);
     }
@@ -111,13 +111,13 @@ fn port_parameters(value: &Value) -> Result<(), ValueError> {
         return Ok(());
     }
     let message = if len == 0 {
-        "must be 0 without a `psid_length` (RFC 7598 §4.5)".to_owned()
+        "must be 0 when `psid_length` is 0 (RFC 7598 §4.5)".to_owned()
     } else {
         let remedy = match psid >> len {
             0 => format!("write 0x{:04x} for PSID {psid}", psid << behind),
-            _ => format!("write zeros there, as 0x{zeros:04x}"),
+            _ => format!("clear them to get 0x{zeros:04x}"),
         };
-        format!("has bits behind its first {len} (RFC 7598 §4.5): {remedy}")
+        format!("has bits set after the first {len} (RFC 7598 §4.5); {remedy}")
     };
     wrong("psid", message)
 }
@@ -131,7 +131,7 @@ fn service_parameters(value: &Value) -> Result<(), ValueError> {
             ("4", _) => hint("ipv4hint"),
             ("6", _) => hint("ipv6hint"),
             (_, Value::List(values)) if !is_known => {
-                format!("stands there {} times, and may once (RFC 9460 §2.2)", values.len())
+                format!("appears {} times, but is allowed only once (RFC 9460 §2.2)", values.len())
             }
             _ => continue,
         };
@@ -142,7 +142,7 @@ fn service_parameters(value: &Value) -> Result<(), ValueError> {
 }
 
 fn hint(name: &str) -> String {
-    format!("is {name}, which may not stand here: write `addresses` (RFC 9463)")
+    format!("{name} is not allowed here; use `addresses` (RFC 9463)")
 }
 
 fn entries(value: Option<&Value>) -> &[(String, Value)] {

@@ -113,7 +113,7 @@ impl Connector {
     async fn open_tcp(&self, address: &str) -> Result<(TcpStream, SocketAddr), ConnectError> {
         let unresolved = |detail: String| ConnectError::Resolve { address: address.to_owned(), detail };
         let found = lookup_host(address).await.map_err(|error| unresolved(error.to_string()))?;
-        let mut failure = unresolved("it has no address".to_owned());
+        let mut failure = unresolved("no addresses found".to_owned());
         for peer in found {
             if let Err(refused) = may_dial(&self.security, peer) {
                 failure = refused;
@@ -153,7 +153,9 @@ async fn review(
             continue;
         }
         if let Some(reason) = now.distrusts(&chain) {
-            tracing::warn!(event = "server_distrusted", %peer, reason, "the connection to a server is ended");
+            // Log reference: This process closed its connection to a store node whose certificate is no longer
+            // trusted. This is expected after a revocation. Otherwise, check this process's `ca` and `crl` files.
+            tracing::warn!(event = "server_distrusted", %peer, reason, "closing the connection to a server that is no longer trusted");
             handle.end();
             return;
         }

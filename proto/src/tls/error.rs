@@ -26,7 +26,7 @@ pub enum TlsError {
         source: io::Error,
     },
     /// The content of a file is not the expected PEM.
-    #[error("{what} {} is not usable: {detail}", path.display())]
+    #[error("cannot use {what} {}: {detail}", path.display())]
     Content {
         /// As in [`TlsError::Read`].
         what: &'static str,
@@ -36,7 +36,7 @@ pub enum TlsError {
         detail: String,
     },
     /// The private key can be read by everybody.
-    #[error("key file {} can be read by everyone on this host (mode {mode:03o}): run `chmod 600` on it", path.display())]
+    #[error("key file {} is world-readable (mode {mode:03o}); run `chmod 600` on it", path.display())]
     KeyExposed {
         /// The file.
         path: PathBuf,
@@ -44,7 +44,7 @@ pub enum TlsError {
         mode: u32,
     },
     /// The key does not belong to the certificate.
-    #[error("key file {} does not belong to certificate {}: use the pair that `leasehold certs issue` wrote together", key.display(), cert.display())]
+    #[error("key file {} does not match certificate {}; use a pair created together by `leasehold certs issue`", key.display(), cert.display())]
     KeyMismatch {
         /// The key file.
         key: PathBuf,
@@ -52,7 +52,8 @@ pub enum TlsError {
         cert: PathBuf,
     },
     /// The certificate was not signed by the CA given with it.
-    #[error("certificate {} was not signed by the authority in {}: {detail}; issue it with that authority, or give the right CA file", cert.display(), ca.display())]
+    #[error("certificate {} was not signed by the CA in {}: {detail}; reissue it with that CA or \
+     configure the correct CA file", cert.display(), ca.display())]
     Chain {
         /// The certificate file.
         cert: PathBuf,
@@ -70,7 +71,8 @@ pub enum TlsError {
         source: IdentityError,
     },
     /// A certificate that was replaced while the process runs has another identity.
-    #[error("certificate {} now names {found}, but this process runs as {wanted}: put the right certificate back, or restart", path.display())]
+    #[error("certificate {} is now for {found}, but this process is running as {wanted}; restore the \
+     original certificate or restart", path.display())]
     IdentityChanged {
         /// The certificate file.
         path: PathBuf,
@@ -80,13 +82,14 @@ pub enum TlsError {
         found: String,
     },
     /// The TLS library refused a configuration built from the files.
-    #[error("TLS cannot be set up: {detail}")]
+    #[error("cannot set up TLS: {detail}")]
     Setup {
         /// What the library said.
         detail: String,
     },
     /// Plain text was configured for an address that other hosts can reach.
-    #[error("plain text is refused on {address}: it is allowed on loopback addresses only; configure [tls]")]
+    #[error("cannot listen on {address} without TLS: plain text is allowed on loopback addresses only; \
+     configure [tls]")]
     NotLoopback {
         /// The address.
         address: SocketAddr,
@@ -98,7 +101,7 @@ pub enum TlsError {
         source: io::Error,
     },
     /// An address text is no `HOST:PORT`.
-    #[error("`{address}` is not an address to connect to: write HOST:PORT or [IPV6]:PORT")]
+    #[error("invalid address `{address}`: expected HOST:PORT or [IPV6]:PORT")]
     Address {
         /// The text.
         address: String,
@@ -117,7 +120,8 @@ pub enum ConnectError {
         detail: String,
     },
     /// Plain text was wanted to an address on another host.
-    #[error("plain text to {address} is refused: it is allowed to loopback addresses only; configure [tls]")]
+    #[error("cannot connect to {address} without TLS: plain text is allowed to loopback addresses only; \
+     configure [tls]")]
     NotLoopback {
         /// The address.
         address: SocketAddr,
@@ -131,7 +135,7 @@ pub enum ConnectError {
         source: io::Error,
     },
     /// The connection was not ready within the connect timeout.
-    #[error("no answer from {address} within {timeout_ms} ms")]
+    #[error("connection to {address} timed out after {timeout_ms} ms")]
     Timeout {
         /// The address of the server.
         address: String,
@@ -139,7 +143,7 @@ pub enum ConnectError {
         timeout_ms: u128,
     },
     /// The TLS handshake failed on our side or was refused by the server.
-    #[error("TLS with {address} failed: {reason}")]
+    #[error("TLS handshake with {address} failed: {reason}")]
     Handshake {
         /// The address.
         address: SocketAddr,
@@ -164,10 +168,10 @@ pub(super) fn explain_io(error: &io::Error) -> String {
 pub(super) fn explain(error: &rustls::Error) -> String {
     match error {
         rustls::Error::NoCertificatesPresented => {
-            "the peer presented no certificate: it needs one from this cluster's authority".to_owned()
+            "the peer presented no certificate; it needs one issued by this cluster's CA".to_owned()
         }
         rustls::Error::InvalidCertificate(why) => explain_certificate(why),
-        rustls::Error::AlertReceived(alert) => format!("the peer refused us: {}", explain_alert(*alert)),
+        rustls::Error::AlertReceived(alert) => format!("the peer rejected the connection: {}", explain_alert(*alert)),
         rustls::Error::InvalidMessage(_) => "the peer does not speak TLS".to_owned(),
         other => other.to_string(),
     }
@@ -179,42 +183,42 @@ fn explain_certificate(error: &CertificateError) -> String {
             format!("the peer's certificate has expired ({error})")
         }
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-            format!("the peer's certificate is not valid yet ({error}): check the clocks")
+            format!("the peer's certificate is not valid yet ({error}); check the clocks")
         }
         CertificateError::Revoked => "the peer's certificate has been revoked".to_owned(),
         CertificateError::UnknownIssuer => {
-            "the peer's certificate was signed by an authority that is not in our CA file".to_owned()
+            "the peer's certificate was signed by a CA that is not in our CA file".to_owned()
         }
         CertificateError::UnknownRevocationStatus => {
-            "our revocation list does not cover the authority that signed the peer's certificate".to_owned()
+            "our revocation list does not cover the CA that signed the peer's certificate".to_owned()
         }
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            format!("the peer's certificate is not for this use ({error})")
+            format!("the peer's certificate is not valid for this purpose ({error})")
         }
-        CertificateError::BadSignature => "the peer's certificate was not signed by the authority in our CA file, but by another of the same name"
+        CertificateError::BadSignature => "the peer's certificate was signed by a different CA with the same name as ours"
                 .to_owned(),
         CertificateError::Other(other) => other.to_string(),
-        other => format!("the peer's certificate is not usable ({other})"),
+        other => format!("the peer's certificate is invalid ({other})"),
     }
 }
 
 fn explain_alert(alert: AlertDescription) -> String {
     match alert {
         AlertDescription::CertificateRequired | AlertDescription::NoCertificate => {
-            "it requires a certificate from its cluster's authority".to_owned()
+            "it requires a certificate issued by its cluster's CA".to_owned()
         }
         AlertDescription::CertificateRevoked => "our certificate has been revoked".to_owned(),
         AlertDescription::CertificateExpired => "our certificate has expired or is not valid yet".to_owned(),
         AlertDescription::UnknownCA => {
-            "our certificate was signed by an authority that it does not know".to_owned()
+            "it does not trust the CA that signed our certificate".to_owned()
         }
         AlertDescription::DecryptError => {
-            "our certificate's signature is wrong by its CA file (another authority of the same name?)"
+            "it cannot verify our certificate's signature (a different CA with the same name?)"
                 .to_owned()
         }
-        AlertDescription::UnsupportedCertificate => "our certificate is not for this use".to_owned(),
+        AlertDescription::UnsupportedCertificate => "our certificate is not valid for this purpose".to_owned(),
         AlertDescription::CertificateUnknown => {
-            "our certificate names another cluster or node than it expects; its log says which".to_owned()
+            "our certificate is for a different cluster or node than expected; see the peer's log".to_owned()
         }
         other => format!("{other:?}"),
     }

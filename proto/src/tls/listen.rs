@@ -97,6 +97,9 @@ impl IncomingStats {
         // A flood must not fill the log. After the first refusals, only each one whose number is a power of two is
         // logged as a warning.
         if count.is_power_of_two() || count < 64 {
+            // Log reference: A store node refused a connection; after the first 64, refusals are logged less and less
+            // often. If `peer` is one of your hosts, fix the problem given in `reason`. Otherwise, block it in the
+            // firewall.
             tracing::warn!(event = "connection_refused", %peer, reason, refused = count + 1, "connection refused");
         } else {
             tracing::debug!(%peer, reason, "connection refused");
@@ -163,6 +166,8 @@ pub fn listen(
         return Err(TlsError::NotLoopback { address });
     }
     if let Some(words) = security.what_is_open() {
+        // Log reference: The process is running without TLS or without a revocation list. Configure `[tls]`,
+        // including `crl`, in its node file.
         tracing::warn!(event = "security_open", "{words}");
     }
     let (sender, ready) = mpsc::channel(READY_QUEUE);
@@ -202,7 +207,9 @@ async fn review(live: Weak<OpenConnections>, security: Security) {
             // run.
             let judging = tokio::task::spawn_blocking(move || live.judge(&material));
             if let Err(error) = judging.await {
-                tracing::error!(event = "connections_not_judged", %error, "open connections could not be judged by the changed certificate files");
+                // Log reference: Open connections were not checked against the changed certificate files. Restart the
+                // node so that revocations take effect, and report a bug.
+                tracing::error!(event = "connections_not_judged", %error, "failed to check open connections against the changed certificate files");
             }
         }
     }
@@ -227,6 +234,8 @@ async fn accept_loop(listener: TcpListener, gate: Arc<Gate>) {
                     }
                 }
                 Err(error) => {
+                    // Log reference: A store node cannot accept a connection, usually because it has run out of file
+                    // descriptors or memory. Raise the limit indicated by `error`.
                     tracing::warn!(event = "accept_failed", %error, "cannot accept a connection");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
@@ -250,11 +259,11 @@ impl Gate {
                 Security::Mutual(tls) => {
                     tokio::time::timeout(self.limits.handshake_timeout, handshake(stream, peer, tls))
                         .await
-                        .map_err(|_| "no TLS handshake in time".to_owned())??
+                        .map_err(|_| "TLS handshake timed out".to_owned())??
                 }
                 // A listener on a loopback address only gets connections from this host. This is checked all the same.
                 Security::InsecureLoopback if !is_loopback(peer) => {
-                    return Err("plain text from an address off this host".to_owned());
+                    return Err("plain text connection from a non-loopback address".to_owned());
                 }
                 Security::InsecureLoopback => {
                     let info = PeerInfo { address: peer, caller: Caller::InsecureLoopback, serial: None };

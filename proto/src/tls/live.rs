@@ -129,7 +129,7 @@ impl OpenConnections {
         };
         let mute: Vec<u64> = table.entries.iter().filter(|(_, e)| is_mute(e)).map(|(key, _)| *key).collect();
         for key in mute {
-            table.end(key, "it is no HTTP/2 client, or none that speaks");
+            table.end(key, "timed out waiting for the HTTP/2 preface");
         }
     }
 
@@ -171,7 +171,7 @@ impl Table {
             return;
         };
         let held = self.held.get(identity).copied().unwrap_or(0);
-        self.end(key, &format!("it makes room for a newer one: {held} are open, and it says least"));
+        self.end(key, &format!("connection limit reached ({held} open); this was the least active connection"));
     }
 
     /// Ends a connection and forgets it; its place is free at once.
@@ -185,9 +185,12 @@ impl Table {
         let (peer, who) =
             (who.peer, who.identity.map_or_else(|| "plain text".to_owned(), |identity| identity.to_string()));
         if self.ended < 64 || self.ended.is_power_of_two() {
-            tracing::warn!(event = "connection_ended", %peer, who, reason, ended = self.ended, "a connection is ended");
+            // Log reference: A store node closed a connection because the caller's certificate is no longer trusted
+            // or the caller exceeded a limit. This is expected after a revocation. Otherwise, investigate the caller
+            // shown in `who`.
+            tracing::warn!(event = "connection_ended", %peer, who, reason, ended = self.ended, "closing a connection");
         } else {
-            tracing::debug!(%peer, who, reason, "a connection is ended");
+            tracing::debug!(%peer, who, reason, "closing a connection");
         }
     }
 

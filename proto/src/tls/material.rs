@@ -278,7 +278,7 @@ fn load_key(
     let mode = file.metadata().map_err(failed)?.permissions().mode() & 0o777;
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).map_err(failed)?;
-    let unusable = || content(KEY, path, &"it holds no private key that can be used");
+    let unusable = || content(KEY, path, &"the file contains no usable private key");
     let text = pem_text(bytes);
     let key = PrivateKeyDer::from_pem_slice(&text).map_err(|error| TlsError::Content {
         what: KEY,
@@ -298,6 +298,6 @@ fn load_key(
 }
 
 pub(super) fn content(what: &'static str, path: &Path, detail: &dyn std::fmt::Display) -> TlsError {
-    let detail = format!("{detail}; make it anew with `leasehold certs`");
+    let detail = format!("{detail}; regenerate it with `leasehold certs`");
     TlsError::Content { what, path: path.to_owned(), detail }
 }

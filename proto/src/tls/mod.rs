@@ -107,12 +107,12 @@ impl Security {
     pub fn what_is_open(&self) -> Option<&'static str> {
         match self {
             Self::InsecureLoopback => Some(
-                "`insecure_loopback` is on: every user of this machine can pass as any store node, frontend or administrator, \
-                 and change leases; for anything but a trial use [tls]",
+                "`insecure_loopback` is on: any local user can impersonate a store node, frontend or \
+                 administrator and change leases; use [tls] except for testing",
             ),
             Self::Mutual(tls) if !tls.has_revocation_list() => Some(
-                "[tls] has no `crl`: a certificate that was stolen or given away cannot be revoked before it expires; name the \
-                 list that `leasehold certs` keeps, crl.pem",
+                "[tls] has no `crl`, so a compromised certificate cannot be revoked; set `crl` to the \
+                 crl.pem maintained by `leasehold certs`",
             ),
             Self::Mutual(_) => None,
         }

@@ -32,13 +32,13 @@ pub fn pem_text(octets: Vec<u8>) -> Vec<u8> {
 #[must_use]
 pub fn explain_pem(error: &Error, text: &[u8], wanted: &str) -> String {
     match error {
-        Error::NoItemsFound if text.trim_ascii().is_empty() => "it is empty: copy it again".to_owned(),
+        Error::NoItemsFound if text.trim_ascii().is_empty() => "the file is empty; copy it again".to_owned(),
         Error::NoItemsFound => match first_item(text) {
-            Some(found) => format!("it holds a {found} and no {wanted}: name the right file"),
-            None => format!("it holds no {wanted}; make it anew with `leasehold certs`"),
+            Some(found) => format!("expected {wanted}, found {found}; check the file name"),
+            None => format!("the file contains no {wanted}; regenerate it with `leasehold certs`"),
         },
-        Error::MissingSectionEnd { .. } => "it is cut off: copy it again".to_owned(),
-        _ => "it is damaged: copy it again".to_owned(),
+        Error::MissingSectionEnd { .. } => "the file is truncated; copy it again".to_owned(),
+        _ => "the file is corrupt; copy it again".to_owned(),
     }
 }
 

@@ -45,7 +45,7 @@ pub(super) fn verifier<'k>(
     covered.retain(|authority| lists.iter().any(|list| is_signed_by(list, authority, provider)));
     if covered.is_empty() {
         let detail = format!(
-            "it is of an authority that is not in {}: copy the crl.pem that lies beside this cluster's ca.pem",
+            "it was issued by a CA that is not in {}; copy crl.pem from this cluster's CA directory",
             ca.display()
         );
         return Err(TlsError::Content { what: CRL, path: path.to_owned(), detail });
@@ -55,7 +55,7 @@ pub(super) fn verifier<'k>(
         asked.map_err(|e| content(CRL, path, &e))
     });
     let mut each = each.collect::<Result<Vec<_>, _>>()?.into_iter();
-    let first = each.next().ok_or_else(|| content(CRL, path, &"it holds no X509 CRL"))?;
+    let first = each.next().ok_or_else(|| content(CRL, path, &"the file contains no X509 CRL"))?;
     let others: Vec<_> = each.collect();
     if others.is_empty() {
         return Ok((first, covered));

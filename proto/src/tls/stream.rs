@@ -58,7 +58,7 @@ impl StreamHandle {
         if self.ended.load(Ordering::SeqCst) {
             return Err(io::Error::new(
                 io::ErrorKind::ConnectionAborted,
-                "this side has ended the connection",
+                "the connection was closed locally",
             ));
         }
         Ok(())

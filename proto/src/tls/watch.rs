@@ -66,11 +66,15 @@ impl MutualTls {
     pub fn current(&self) -> Arc<Material> {
         match self.reload() {
             Ok(true) => {
-                tracing::info!(event = "certificates_read", cert = %self.files.cert.display(), "certificates read anew")
+                tracing::info!(event = "certificates_read", cert = %self.files.cert.display(), "certificates reloaded")
             }
             Ok(false) => {}
             Err(error) => {
-                tracing::warn!(event = "certificates_unusable", %error, "changed certificates are not usable; going on with the old ones")
+                // Log reference: The changed certificate files cannot be loaded, so the previous ones, including the
+                // revocation list, remain in use. This is harmless if `certificates_read` follows, as happens when
+                // the key and certificate are replaced one at a time. Otherwise, fix the files before the next
+                // restart.
+                tracing::warn!(event = "certificates_unusable", %error, "cannot load the changed certificates; continuing with the previous ones")
             }
         }
         let mut state = self.lock();
@@ -80,6 +84,8 @@ impl MutualTls {
         if state.reminded.is_none_or(|(at, told)| at.elapsed() >= REMIND_EACH || calls > told)
             && let Some(warning) = expiry_warning(&state.material, now)
         {
+            // Log reference: This process's certificate expires within 30 days or has expired. Renew it as described
+            // in docs/guides/certificates.md.
             tracing::warn!(event = "certificate_expires", cert = %self.files.cert.display(), "{warning}");
             state.reminded = Some((Instant::now(), calls));
         }
@@ -142,10 +148,10 @@ pub(super) fn expiry_warning(material: &Material, now_unix_secs: i64) -> Option<
     if left > REMIND_BEFORE_SECS.min(until.saturating_sub(from) / 3) {
         return None;
     }
-    let remedy = "renew it with `leasehold certs renew`; no restart is needed";
+    let remedy = "renew it with `leasehold certs renew` (no restart is needed)";
     Some(match left {
         ..=0 => {
-            format!("the certificate has expired: open connections go on, new ones are refused; {remedy}")
+            format!("the certificate has expired: existing connections stay open, but new ones are refused; {remedy}")
         }
         1..=172_800 => format!("the certificate expires in {} hours: {remedy}", left / 3600),
         _ => format!("the certificate expires in {} days: {remedy}", left / 86_400),

@@ -20,7 +20,7 @@ enum Octets {
 
 /// A DUID of an impossible length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("a DUID is {min} to {max} octets long, not {len}", min = Duid::LEN_MIN, max = Duid::LEN_MAX)]
+#[error("a DUID must be {min} to {max} bytes long, not {len}", min = Duid::LEN_MIN, max = Duid::LEN_MAX)]
 pub struct DuidError {
     /// The length found, in octets.
     pub len: usize,
@@ -91,12 +91,12 @@ impl Duid {
             ([0, 4], _) => 18,
             ([0, 1..=4], _) => return None,
             _ if self.as_bytes().len() == 16 => {
-                return Some("has the length of a UUID, which 00:04 goes before in a DUID".to_owned());
+                return Some("looks like a UUID without the DUID type prefix 00:04".to_owned());
             }
-            _ => return Some("begins with no type of DUID: these are 00:01 to 00:04".to_owned()),
+            _ => return Some("does not start with a known DUID type (00:01 to 00:04)".to_owned()),
         };
         let is = self.as_bytes().len();
-        (is != wanted).then(|| format!("has {is} octets, where one of its type has {wanted}"))
+        (is != wanted).then(|| format!("is {is} bytes long, but this DUID type requires {wanted}"))
     }
 
     /// The octets, as they stand in options 1 and 2.
@@ -169,7 +169,7 @@ impl std::str::FromStr for Duid {
     fn from_str(text: &str) -> Result<Self, String> {
         let octets = hex_octets(text).ok_or_else(|| {
             format!(
-                "`{text}` is not a DUID: write its octets in hexadecimal, as 00:03:00:01:02:00:5e:10:00:01"
+                "`{text}` is not a DUID: expected hexadecimal bytes, such as 00:03:00:01:02:00:5e:10:00:01"
             )
         })?;
         Self::new(&octets).map_err(|e| e.to_string())

@@ -106,7 +106,7 @@ pub struct FrontendId(std::sync::Arc<str>);
 /// A name that a certificate or a configuration cannot have.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` is not a name: use 1 to 63 lower-case letters, digits, `-` and `.`, beginning with a letter or digit"
+    "invalid name `{0}`: use 1 to 63 lowercase letters, digits, `-` or `.`, starting with a letter or digit"
 )]
 pub struct InvalidName(pub String);
 

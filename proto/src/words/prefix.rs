@@ -17,7 +17,7 @@ pub struct Prefix {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PrefixError {
     /// Longer than 128 bits.
-    #[error("a prefix length is 0 to 128, not {0}")]
+    #[error("a prefix length must be from 0 to 128, not {0}")]
     Length(u32),
     /// Bits past the length are set.
     #[error("{0} has bits set past its length of {1}")]

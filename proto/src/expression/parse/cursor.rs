@@ -83,9 +83,9 @@ impl<'t> Cursor<'t> {
     /// Takes text between single quotes.
     pub(super) fn quoted(&mut self) -> Result<&'t str, ParseError> {
         let Some(inside) = self.rest().strip_prefix('\'') else {
-            return Err(self.expected("text in single quotes"));
+            return Err(self.expected("a string in single quotes"));
         };
-        let (text, _) = inside.split_once('\'').ok_or_else(|| self.error("this quote is never closed"))?;
+        let (text, _) = inside.split_once('\'').ok_or_else(|| self.error("unterminated string"))?;
         self.advance(text.len() + 2);
         Ok(text)
     }
@@ -96,7 +96,7 @@ impl<'t> Cursor<'t> {
         Ok(Some(if self.rest().starts_with('\'') {
             self.quoted()?.as_bytes().to_vec()
         } else if let Some(digits) = word.strip_prefix("0x").or_else(|| word.strip_prefix("0X")) {
-            self.take(word, hex(digits), "0x with hexadecimal digits")?
+            self.take(word, hex(digits), "hexadecimal digits after 0x")?
         } else if address.contains(':')
             || address.contains('.') && word.starts_with(|c: char| c.is_ascii_digit())
         {
@@ -116,13 +116,13 @@ impl<'t> Cursor<'t> {
     }
 
     pub(super) fn expected(&self, what: &str) -> ParseError {
-        self.error(format!("{what} must come here"))
+        self.error(format!("expected {what}"))
     }
 
     pub(super) fn error(&self, message: impl Into<String>) -> ParseError {
         let near: String = self.rest().lines().next().unwrap_or_default().chars().take(24).collect();
         let place = match self.text[..self.at].chars().count() + 1 {
-            _ if near.is_empty() => "at its end".to_owned(),
+            _ if near.is_empty() => "at the end of the expression".to_owned(),
             column => format!("at character {column}, `{}`", near.trim_end()),
         };
         ParseError { place, message: message.into() }

@@ -66,7 +66,7 @@ pub(super) fn field(c: &mut Cursor<'_>) -> Result<Option<Field>, ParseError> {
             c.field(&[("msgtype", PacketField::MessageType), ("transid", PacketField::TransactionId)])?,
         ),
         "pkt4" | "relay4" => {
-            return Err(start.error(format!("`{word}` is of DHCPv4: write pkt6, relay6 or duid.mac")));
+            return Err(start.error(format!("`{word}` applies only to DHCPv4; use pkt6, relay6 or duid.mac")));
         }
         _ => {
             *c = start;
@@ -85,7 +85,7 @@ fn number_or_each<T: std::str::FromStr>(c: &mut Cursor<'_>, what: &str) -> Resul
 }
 
 fn relay(c: &mut Cursor<'_>) -> Result<Field, ParseError> {
-    let level = number_or_each(c, "the level of a relay (0 is next to the server, -1 next to the client)")?;
+    let level = number_or_each(c, "a relay level (0 is closest to the server, -1 is closest to the client)")?;
     let path = Path { root: level.map_or(Root::EachRelay, Root::Relay), steps: Vec::new(), part: Part::Data };
     match c.field(&[
         ("option", Then::Option),
@@ -133,7 +133,7 @@ fn options(c: &mut Cursor<'_>, mut path: Path) -> Result<Field, ParseError> {
             Some((outer, above)) if is_standard(above) => {
                 names::before_options(outer.code).ok_or_else(|| {
                     c.error(format!(
-                        "option {} has no options inside: take a part of it by substring()",
+                        "option {} has no sub-options; use substring() to extract part of it",
                         outer.code
                     ))
                 })?
@@ -141,7 +141,7 @@ fn options(c: &mut Cursor<'_>, mut path: Path) -> Result<Field, ParseError> {
             _ => 0,
         };
         if path.steps.len() == STEPS_MAX {
-            return Err(c.error(format!("more than {STEPS_MAX} options lie inside each other")));
+            return Err(c.error(format!("options are nested more than {STEPS_MAX} levels deep")));
         }
         let is_standard = is_standard(&path.steps);
         let code = code(c, is_standard)?;
@@ -157,8 +157,8 @@ fn options(c: &mut Cursor<'_>, mut path: Path) -> Result<Field, ParseError> {
             Then::Exists => return Ok(Field::Exists(Atom::Exists(path))),
             Then::Text if is_standard && names::is_no_text(code) => {
                 let instead =
-                    if code == CLIENT_FQDN { "`fqdn` for the name" } else { "`.hex` for its octets" };
-                return Err(before.error(format!("option {code} is no text: write {instead}")));
+                    if code == CLIENT_FQDN { "`fqdn` for the name" } else { "`.hex` for the raw bytes" };
+                return Err(before.error(format!("option {code} is not a string; use {instead}")));
             }
             _ => return Ok(Field::Value(Value::Found(path))),
         }
@@ -170,12 +170,12 @@ fn code(c: &mut Cursor<'_>, has_names: bool) -> Result<u16, ParseError> {
     let word = c.word();
     let code = if has_names && word.starts_with(char::is_alphabetic) {
         let meant = || did_you_mean(word, names::kea_names().map(|(name, _)| name));
-        let unknown = || c.error(format!("there is no option `{word}`{}; its code will do, too", meant()));
+        let unknown = || c.error(format!("`{word}` is not a known option name or a numeric code{}", meant()));
         let code = names::code(word).ok_or_else(unknown)?;
         c.eat(word);
         code
     } else {
-        c.number("the code of an option, up to 65535,")?
+        c.number("an option code from 0 to 65535")?
     };
     c.expect("]")?;
     Ok(code)

@@ -49,11 +49,11 @@ struct Parser<'t> {
 }
 
 pub(super) fn parse(text: &str, earlier: &[&str]) -> Parsed<(Test, Uses)> {
-    whole(text, earlier, "`and`, `or` or the end", |parser| parser.test(Parser::any))
+    whole(text, earlier, "`and`, `or` or the end of the expression", |parser| parser.test(Parser::any))
 }
 
 pub(super) fn parse_value(text: &str, classes: &[&str]) -> Parsed<(Value, Uses)> {
-    whole(text, classes, "the end", |parser| parser.value(Parser::any))
+    whole(text, classes, "the end of the expression", |parser| parser.value(Parser::any))
 }
 
 fn whole<T>(
@@ -64,7 +64,7 @@ fn whole<T>(
 ) -> Parsed<(T, Uses)> {
     let mut parser = Parser { c: Cursor::new(text), earlier, uses: Uses::default(), depth: 0 };
     if text.len() > LEN_MAX {
-        return Err(parser.c.error(format!("it is longer than {LEN_MAX} octets")));
+        return Err(parser.c.error(format!("the expression exceeds {LEN_MAX} bytes")));
     }
     let read = rule(&mut parser)?;
     if !parser.c.rest().is_empty() {
@@ -127,10 +127,10 @@ impl Parser<'_> {
     fn nested(&mut self, rule: fn(&mut Self) -> Parsed<Node>) -> Parsed<Node> {
         self.uses.size += 1;
         if self.depth == DEPTH_MAX {
-            return Err(self.c.error(format!("more than {DEPTH_MAX} parts lie inside each other")));
+            return Err(self.c.error(format!("the expression is nested more than {DEPTH_MAX} levels deep")));
         }
         if self.uses.size > SIZE_MAX {
-            return Err(self.c.error(format!("it has more than {SIZE_MAX} parts")));
+            return Err(self.c.error(format!("the expression has more than {SIZE_MAX} terms")));
         }
         self.depth += 1;
         let node = rule(self);
@@ -150,7 +150,7 @@ impl Parser<'_> {
             Comparison::Order(orders, self.value(Self::sum)?)
         } else if self.c.eat("in") {
             let prefix = self.c.run(|c| c.is_ascii_hexdigit() || c == ':' || c == '/');
-            Comparison::Within(self.c.take(prefix, prefix.parse().ok(), "a prefix, as 2001:db8::/48,")?)
+            Comparison::Within(self.c.take(prefix, prefix.parse().ok(), "a prefix such as 2001:db8::/48")?)
         } else {
             return Ok(left);
         };
@@ -190,14 +190,14 @@ impl Parser<'_> {
             Some(Field::Value(value)) => return Ok(Node::Value(value)),
             Some(Field::Exists(atom)) => return Ok(self.atom(atom, start)),
             None if word.is_empty() => {
-                return Err(start.expected("a test or a value (text stands in single quotes)"));
+                return Err(start.expected("a test or a value (strings need single quotes)"));
             }
             None => {}
         }
         if !WORDS.split(' ').any(|known| known == word) && word != "sifelse" {
             let meant = did_you_mean(word, WORDS.split(' '));
             return Err(
-                start.error(format!("text stands in single quotes, and there is no word `{word}`{meant}"))
+                start.error(format!("unknown keyword `{word}` (strings need single quotes){meant}"))
             );
         }
         self.c.eat(word);
@@ -227,7 +227,7 @@ impl Parser<'_> {
             "member" => self.member(text, start),
             _ => {
                 let pattern =
-                    Pattern::new(text).map_err(|why| start.error(format!("the pattern is wrong: {why}")))?;
+                    Pattern::new(text).map_err(|why| start.error(format!("invalid regular expression: {why}")))?;
                 self.uses.size += PATTERN_SIZE + (pattern.states + text.len()) / 4;
                 compare(self.next_value()?, Comparison::Matches(pattern), start)
             }
@@ -250,7 +250,7 @@ impl Parser<'_> {
             }
             _ => {
                 let meant = did_you_mean(name, self.earlier.iter().copied());
-                Err(start.error(format!("no class `{name}` stands before this one{meant}")))
+                Err(start.error(format!("no class `{name}` is defined before this one{meant}")))
             }
         }
     }
@@ -281,10 +281,10 @@ impl Parser<'_> {
             }
             "split" => {
                 let values = Box::new([first, self.next_value()?]);
-                return Ok(Value::Call(Function::Split(self.next_number("the number of a field")?), values));
+                return Ok(Value::Call(Function::Split(self.next_number("a field number")?), values));
             }
             "substring" => {
-                let from = self.next_number("the number of the first octet")?;
+                let from = self.next_number("a start offset")?;
                 self.c.expect(",")?;
                 let length = if self.c.eat("all") { None } else { Some(self.c.number("a length or `all`")?) };
                 Function::Substring(from, length)
@@ -310,7 +310,7 @@ fn as_value(node: Node, start: Cursor<'_>) -> Parsed<Value> {
     match node {
         Node::Value(value) => Ok(value),
         Node::Test(_) => {
-            Err(start.error("this is a test, and a value must come here: a test needs no `== 'true'`"))
+            Err(start.error("expected a value, found a test (a test does not need `== 'true'`)"))
         }
     }
 }
@@ -323,7 +323,7 @@ fn compare(mut value: Value, mut with: Comparison, start: Cursor<'_>) -> Parsed<
     }
     plural.dedup();
     if plural.len() > 1 {
-        return Err(start.error("two different values with `[*]` stand in one comparison"));
+        return Err(start.error("a comparison cannot contain two different `[*]` values"));
     }
     Ok(Atom::Compare { value, with, each: plural.pop() })
 }

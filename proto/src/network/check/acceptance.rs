@@ -14,7 +14,7 @@ use std::collections::btree_map::Entry;
 /// Checks a configuration that somebody wants to put in force.
 pub(super) fn check(c: &mut Checker, wire: &v1::Network) {
     if wire.no_relay_supplied && !wire.relay_supplied.is_empty() {
-        c.fail(Item::Global, "relay_supplied", "names codes, and is said to name none: say one of the two");
+        c.fail(Item::Global, "relay_supplied", "cannot list codes when `no_relay_supplied` is set");
     }
     check_selectors(c, wire);
     check_special(c, wire);
@@ -25,14 +25,14 @@ pub(super) fn check(c: &mut Checker, wire: &v1::Network) {
 /// Addresses that no pool and no prefix of a link may contain: the first, the last, and what they are. Source: RFC 4291
 /// §2.4.
 const SPECIAL: [(u128, u128, &str); 3] = [
-    (0, 1, "the unspecified and the loopback address"),
-    (0xfe80 << 112, (0xfec0 << 112) - 1, "fe80::/10, which every link has"),
-    (0xff00 << 112, u128::MAX, "ff00::/8, multicast addresses"),
+    (0, 1, "the unspecified or loopback address"),
+    (0xfe80 << 112, (0xfec0 << 112) - 1, "fe80::/10 (link-local)"),
+    (0xff00 << 112, u128::MAX, "ff00::/8 (multicast)"),
 ];
 
 fn special(first: u128, last: u128) -> Option<String> {
     let (_, _, what) = SPECIAL.iter().find(|(from, to, _)| first <= *to && *from <= last)?;
-    Some(format!("touches {what}: leave these out"))
+    Some(format!("must not overlap {what}"))
 }
 
 fn check_special(c: &mut Checker, wire: &v1::Network) {
@@ -71,7 +71,7 @@ fn check_selectors(c: &mut Checker, wire: &v1::Network) {
                     let each: Vec<String> =
                         each.map(|(field, octets)| format!("{field} {}", octets_text(octets))).collect();
                     let message = format!(
-                        "chooses by {}, which chooses link `{}` already: this one never would be",
+                        "the selector {} is already used by link `{}`, so it would never select this link",
                         each.join(" and "),
                         entry.get().1
                     );

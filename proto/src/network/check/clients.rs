@@ -21,13 +21,13 @@ pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
     for (i, class) in wire.classes.iter().enumerate() {
         let item = Item::Class(i);
         if i >= CLASSES_MAX {
-            c.fail(item, "name", format!("is one too many: at most {CLASSES_MAX} classes may be"));
+            c.fail(item, "name", format!("too many classes (the limit is {CLASSES_MAX})"));
             break;
         }
         check_name(c, item, &class.name, &mut names);
         for (n, raw) in class.tests.iter().enumerate().take(TESTS_MAX + 1) {
             if class.tests[..n].iter().any(|other| other.field == raw.field) {
-                c.fail(item, "name", "tests one field twice, which files cannot say: make it one test");
+                c.fail(item, "name", "the class tests the same field twice; merge the two tests");
                 break;
             }
         }
@@ -38,10 +38,10 @@ pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
         let lifetimes = LifetimeWish { preferred: wish(said.preferred_secs), valid: wish(said.valid_secs) };
         let preference = class.preference.and_then(|preference| u8::try_from(preference).ok());
         if preference.is_some() != class.preference.is_some() {
-            c.fail(item, "preference", "is from 0 to 255");
+            c.fail(item, "preference", "must be from 0 to 255");
         }
         if class.limits.is_some_and(|limits| limits.leases_per_link.is_some()) {
-            c.fail(item, "limits", "has `leases_per_link`, which counts all clients: write it for the link");
+            c.fail(item, "limits", "`leases_per_link` counts all clients and cannot be set on a class; set it on the link");
         }
         out.push(Class {
             name: class.name.clone(),
@@ -61,15 +61,15 @@ pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
 
 fn test(c: &mut Checker, item: Item, raw: &v1::ClientTest) -> Option<ClientTest> {
     let Some(lengths) = lengths(raw.field()) else {
-        c.fail(item, "name", "has a test of an unknown field");
+        c.fail(item, "name", "the class tests an unknown field");
         return None;
     };
     if raw.values.is_empty() {
-        c.fail(item, "name", "has a test without a value, which nobody passes");
+        c.fail(item, "name", "the class has a test with no values, which can never match");
     }
     if raw.values.iter().any(|value| !lengths.contains(&value.len())) {
         let (least, most) = lengths.into_inner();
-        let message = format!("tests for a value that nobody sends: it has {least} to {most} octets");
+        let message = format!("a test value can never match: it must be {least} to {most} bytes long");
         c.fail(item, "name", message);
     }
     Some(ClientTest { field: raw.field(), values: raw.values.clone() })
@@ -93,7 +93,7 @@ fn lengths(field: ClientField) -> Option<std::ops::RangeInclusive<usize>> {
 /// Checks that each name is that of a class.
 pub(super) fn class_names(c: &mut Checker, item: Item, names: &[String]) {
     if names.len() > CLASSES_MAX {
-        c.fail(item, "classes", format!("are more than {CLASSES_MAX}"));
+        c.fail(item, "classes", format!("too many classes (the limit is {CLASSES_MAX})"));
         return;
     }
     if names.iter().all(|name| c.classes.contains(name)) {
@@ -123,7 +123,7 @@ pub(super) fn selector(c: &mut Checker, item: Item, raw: &v1::LinkSelector) -> O
         subscriber_id: given(&raw.subscriber_id),
     };
     if selector == LinkSelector::default() {
-        c.fail(item, "relay", "says nothing, and would choose this link for every relay");
+        c.fail(item, "relay", "an empty selector would match every relay");
         return None;
     }
     Some(selector)

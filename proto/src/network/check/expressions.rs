@@ -28,7 +28,8 @@ pub(super) fn read(c: &mut Checker, wire: &v1::Network, classes: &mut [Class]) {
         }
         if size > SIZE_MAX {
             let message = format!(
-                "is too much: all expressions together may have {SIZE_MAX} parts. Write long lists as values of a key, such as `duid`"
+                "the expressions exceed the combined limit of {SIZE_MAX} terms; move long lists of values \
+                 to a key such as `duid`"
             );
             return c.fail(Item::Class(i), "test", message);
         }
@@ -42,7 +43,8 @@ fn check_order(c: &mut Checker, wire: &v1::Network, classes: &[Class]) {
     for (i, class) in classes.iter().enumerate().filter(|(_, class)| class.needs_pools) {
         late.insert(&class.name);
         if class.drop || class.limits.is_some() || class.lifetimes != LifetimeWish::default() {
-            let message = "asks for a pool, so it is judged when the leases are chosen: the class may have only `options` and `preference`";
+            let message = "a class that depends on pool() is evaluated after leases are chosen, so it can \
+             set only `options` and `preference`";
             c.fail(Item::Class(i), "test", message);
         }
     }
@@ -52,7 +54,8 @@ fn check_order(c: &mut Checker, wire: &v1::Network, classes: &[Class]) {
     {
         if let Some(name) = names.iter().find(|name| late.contains(name)) {
             let message = format!(
-                "has `{name}`, whose test asks for the pool that is yet to be chosen: take pool() out of it"
+                "class `{name}` depends on pool(), but no pool has been chosen at this point; remove \
+                 pool() from its test"
             );
             c.fail(item, "classes", message);
         }
@@ -85,7 +88,7 @@ pub(super) fn warnings(network: &Network) -> Vec<NetworkError> {
         .map(|class| class.expression.as_ref().filter(|_| !of_hosts.contains(&class.name)))
         .collect();
     let warning = |(i, class): (usize, &Class)| {
-        let message = format!("can never hold: {}", class.expression.as_ref()?.never_holds(&decisive[..i])?);
+        let message = format!("can never match: {}", class.expression.as_ref()?.never_holds(&decisive[..i])?);
         Some(NetworkError { item: Item::Class(i), field: "test", option: None, message })
     };
     network.classes.iter().enumerate().filter_map(warning).collect()

@@ -29,7 +29,7 @@ pub(super) fn check_all(c: &mut Checker, network: &Network) -> Vec<Arc<Host>> {
         if let Some(other) = keys.insert(host.key.clone(), &raw.name) {
             let field =
                 known_by(raw).find(|(_, value, _)| !value.is_empty()).map_or("duid", |(field, ..)| field);
-            c.fail(item, field, format!("is that of another host, `{other}`: merge the two"));
+            c.fail(item, field, format!("already used by host `{other}`; merge the two reservations"));
         }
         for prefix in &host.fixed {
             match fixed
@@ -38,7 +38,7 @@ pub(super) fn check_all(c: &mut Checker, network: &Network) -> Vec<Arc<Host>> {
                 .filter(|(p, _)| p.overlaps(*prefix))
             {
                 Some((taken, other)) => {
-                    c.fail(item, field_of(*prefix), format!("{taken} is reserved for host `{other}` already"))
+                    c.fail(item, field_of(*prefix), format!("{taken} is already reserved for host `{other}`"))
                 }
                 None => drop(fixed.insert(*prefix, &raw.name)),
             }
@@ -69,7 +69,7 @@ fn check(c: &mut Checker, item: Item, network: &Network, raw: &v1::Host) -> Opti
     let before = c.errors.len();
     check_key(c, item, raw);
     if raw.fixed.len() > FIXED_MAX {
-        c.fail(item, "addresses", format!("a host has at most {FIXED_MAX} addresses and prefixes"));
+        c.fail(item, "addresses", format!("a host can have at most {FIXED_MAX} addresses and prefixes"));
         return None;
     }
     let fixed: Result<Vec<Prefix>, _> = raw.fixed.iter().map(convert::prefix).collect();
@@ -79,7 +79,7 @@ fn check(c: &mut Checker, item: Item, network: &Network, raw: &v1::Host) -> Opti
     let link = link_of(c, item, network, raw, &fixed);
     for (at, prefix) in fixed.iter().enumerate() {
         let twice = fixed[..at].iter().find(|other| other.overlaps(*prefix));
-        let twice = twice.map(|other| format!("overlaps with {other} of the same host"));
+        let twice = twice.map(|other| format!("overlaps {other} in the same reservation"));
         if let Some(why) = twice.or_else(|| misfit(network, link?, *prefix)) {
             c.fail(item, field_of(*prefix), format!("{prefix} {why}"));
         }
@@ -103,8 +103,7 @@ fn known_by(raw: &v1::Host) -> impl Iterator<Item = (&'static str, &Vec<u8>, usi
 
 fn check_key(c: &mut Checker, item: Item, raw: &v1::Host) {
     if known_by(raw).all(|(_, value, _)| value.is_empty()) {
-        let message = "is missing: say by what the host is known, with `duid`, `link_layer`, `interface_id`, `remote_id` \
-                       or `subscriber_id`";
+        let message = "missing host identifier; set `duid`, `link_layer`, `interface_id`, `remote_id` or `subscriber_id`";
         c.fail(item, "duid", message);
     }
     if !raw.duid.is_empty() {
@@ -115,7 +114,7 @@ fn check_key(c: &mut Checker, item: Item, raw: &v1::Host) {
             c.fail(
                 item,
                 "link_layer",
-                "cannot stand beside `duid`: each names the machine, so keep one of them",
+                "cannot be combined with `duid`; both identify the client, so keep only one",
             );
         }
     }
@@ -124,7 +123,7 @@ fn check_key(c: &mut Checker, item: Item, raw: &v1::Host) {
             c.fail(
                 item,
                 field,
-                format!("has {} octets, and must have {least} to {}", value.len(), HostKey::FIELD_LEN_MAX),
+                format!("is {} bytes long; expected {least} to {}", value.len(), HostKey::FIELD_LEN_MAX),
             );
         }
     }
@@ -139,7 +138,7 @@ fn check_settings(c: &mut Checker, item: Item, raw: &v1::Host) {
         c.fail(item, "hostname", why);
     }
     if raw.valid_lifetime_secs != 0 && raw.preferred_lifetime_secs > raw.valid_lifetime_secs {
-        c.fail(item, "preferred_lifetime", "is longer than `valid_lifetime`");
+        c.fail(item, "preferred_lifetime", "must not exceed `valid_lifetime`");
     }
 }
 
@@ -166,7 +165,7 @@ fn link_of<'n>(
         c.fail(
             item,
             field_of(*first),
-            format!("{first} lies on no link and in no pool: correct it, or name the host's `link`"),
+            format!("{first} is not on any link or in any pool; correct it or set the host's `link`"),
         );
     }
     link
@@ -179,25 +178,25 @@ pub(in crate::network) fn misfit(network: &Network, link: &Link, prefix: Prefix)
         .into_iter()
         .any(|(bits, len)| Prefix::new(bits, len).is_ok_and(|special| special.overlaps(prefix)))
     {
-        return Some("has link-local, multicast or loopback addresses, which cannot be leased".to_owned());
+        return Some("includes link-local, multicast or loopback addresses, which cannot be leased".to_owned());
     }
     for pool in network.pools_at(prefix) {
         if pool.link != link.id {
-            return Some(format!("overlaps with pool `{}`, which is not of link `{}`", pool.name, link.name));
+            return Some(format!("overlaps pool `{}`, which is not on link `{}`", pool.name, link.name));
         }
         if pool.kind != prefix.kind() {
             let leased = if prefix.is_address() { "prefixes" } else { "single addresses" };
-            return Some(format!("overlaps with pool `{}`, which leases {leased}", pool.name));
+            return Some(format!("overlaps pool `{}`, which leases {leased}", pool.name));
         }
         if pool.exclude.is_some() && pool.geometry.length_bits() != prefix.len_bits() {
             return Some(format!(
-                "must have the length of pool `{}`, which excludes a part of each prefix",
+                "must have the delegated length of pool `{}`, because that pool sets `exclude_length`",
                 pool.name
             ));
         }
         if pool.geometry.length_bits() > prefix.len_bits() + COVERED_BITS_MAX {
             return Some(format!(
-                "covers too many prefixes of pool `{}`: take it out of the pool",
+                "covers too many prefixes of pool `{}`; reserve a prefix outside the pool",
                 pool.name
             ));
         }
@@ -207,13 +206,13 @@ pub(in crate::network) fn misfit(network: &Network, link: &Link, prefix: Prefix)
         let (covered, at) = network
             .on_link_in(prefix)
             .find(|(on_link, _)| !excluded.is_some_and(|part| part.contains(*on_link)))?;
-        return Some(format!("covers {covered} of link `{}`, which cannot be delegated", at.name));
+        return Some(format!("contains the on-link prefix {covered} of link `{}`, which cannot be delegated", at.name));
     }
     if link.prefixes.iter().any(|on_link| on_link.bits() == prefix.bits() && on_link.len_bits() < 127) {
         return Some("is the subnet-router anycast address of its link".to_owned());
     }
     let fits = network.link_at(prefix).map_or(link.prefixes.is_empty(), |at| at.id == link.id);
-    (!fits).then(|| format!("is in none of the prefixes of link `{}`", link.name))
+    (!fits).then(|| format!("is outside the prefixes of link `{}`", link.name))
 }
 
 fn field_of(prefix: Prefix) -> &'static str {

@@ -48,22 +48,22 @@ pub(super) fn check_pool(c: &mut Checker, item: Item, tables: &Tables<'_>, p: &v
     let said = p.lifetimes.unwrap_or_default();
     if valid < VALID_SECS_MIN {
         let is = tables.told(p, valid, |table| table.valid_secs);
-        c.fail(item, "valid_lifetime", format!("must be at least {VALID_SECS_MIN}s, and is {is}"));
+        c.fail(item, "valid_lifetime", format!("must be at least {VALID_SECS_MIN}s, but is {is}"));
     }
     if preferred == 0 || preferred > valid {
         let is = tables.told(p, preferred, |table| table.preferred_secs);
         let valid = tables.told(p, valid, |table| table.valid_secs);
         let message =
-            format!("must be above 0 and not above the valid lifetime: it is {is}, the valid one {valid}");
+            format!("must be greater than 0 and at most the valid lifetime of {valid}, but is {is}");
         c.fail(item, "preferred_lifetime", message);
     }
     let mut bounded = |field, value: (u32, Field), min: (u32, Field), max: (u32, Field)| {
         let told = |(secs, of): (u32, Field)| tables.told(p, secs, of);
         if min.0 != 0 && value.0 < min.0 {
-            let message = format!("lies outside its bounds: {} is below {}", told(value), told(min));
+            let message = format!("{} is below the minimum of {}", told(value), told(min));
             c.fail(item, field, message);
         } else if max.0 != 0 && value.0 > max.0 {
-            let message = format!("lies outside its bounds: {} is above {}", told(value), told(max));
+            let message = format!("{} is above the maximum of {}", told(value), told(max));
             c.fail(item, field, message);
         }
     };
@@ -84,13 +84,14 @@ pub(super) fn check_pool(c: &mut Checker, item: Item, tables: &Tables<'_>, p: &v
         let part = |permille: u16| f64::from(permille) / 1000.0;
         let (t1, t2) = (part(timers.t1_permille), part(timers.t2_permille));
         let message = format!(
-            "may not be above `t2`, nor `t2` above 1, the whole preferred lifetime: `t1` is {t1}, `t2` is {t2}"
+            "must not exceed `t2`, and `t2` must not exceed 1 (the whole preferred lifetime): `t1` is \
+             {t1}, `t2` is {t2}"
         );
         c.fail(item, "t1", message);
     }
     if said.valid_min_secs != 0 && said.valid_min_secs < VALID_SECS_MIN {
         let is = tables.told(p, said.valid_min_secs, |table| table.valid_min_secs);
-        c.fail(item, "valid_lifetime_min", format!("must be at least {VALID_SECS_MIN}s, and is {is}"));
+        c.fail(item, "valid_lifetime_min", format!("must be at least {VALID_SECS_MIN}s, but is {is}"));
     }
 }
 
@@ -124,7 +125,7 @@ fn check_table(c: &mut Checker, item: Item, table: Option<&v1::Lifetimes>) {
         let (low, high) = (low(table), high(table));
         if low != 0 && high != 0 && low > high {
             let other = other.trim_start_matches("lifetimes.");
-            c.fail(item, field, format!("may not be above `{other}`"));
+            c.fail(item, field, format!("must not exceed `{other}`"));
         }
     }
     for (field, value) in [FIELDS[3], FIELDS[4]] {

@@ -22,14 +22,14 @@ pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
             match convert::prefix(raw) {
                 Ok(p) if p.len_bits() > 0 => prefixes.push(p),
                 Ok(_) => {
-                    c.fail(item, "prefixes", "`::/0` would claim every link: name the link's own prefixes")
+                    c.fail(item, "prefixes", "`::/0` would match every link; list this link's own prefixes")
                 }
                 Err(e) => c.fail(item, "prefixes", e.to_string()),
             }
         }
         let selectors = link.selectors.iter().filter_map(|raw| selector(c, item, raw)).collect();
         if !link.interface_id.is_empty() {
-            c.fail(item, "interface_id", "is what an older release wrote: upgrade the program that sent it");
+            c.fail(item, "interface_id", "uses the format of an older release; upgrade the tool that sent this configuration");
         }
         let options = options(c, item, link.options.as_ref());
         class_names(c, item, &link.classes);

@@ -111,7 +111,7 @@ impl Checker {
     ) {
         // The comparison takes time, and nobody reads so many errors.
         let meant = if self.errors.len() < MEANT_MAX { did_you_mean(name, known) } else { String::new() };
-        self.fail(item, field, format!("there is no {what} `{name}`{meant}"));
+        self.fail(item, field, format!("unknown {what} `{name}`{meant}"));
     }
 
     /// Reports an error of the n-th option of an item, from 0.
@@ -160,7 +160,7 @@ pub(super) fn check(wire: &v1::Network) -> Result<Network, Vec<NetworkError>> {
     let relay_supplied = relay_supplied(&mut c, wire);
     let answer_octets = u16::try_from(wire.answer_octets).unwrap_or(u16::MAX);
     if !ANSWER_OCTETS.contains(&answer_octets) {
-        let message = "is from 1280, which every link carries, to 1500, which every node can reassemble";
+        let message = "must be from 1280 (the minimum IPv6 MTU) to 1500 (the minimum reassembly size)";
         c.fail(Item::Global, "answer_octets", message);
     }
     let timing = wire.timing.map_or_else(Timing::default, |t| Timing {
@@ -171,14 +171,14 @@ pub(super) fn check(wire: &v1::Network) -> Result<Network, Vec<NetworkError>> {
     for (i, pool) in pools.iter().filter(|(_, pool)| pool.commit_wait_ms > 0) {
         if pool.commit_wait_ms >= timing.send_ms {
             let message = format!(
-                "must be below `send`, {} ms: a Reply held longer than that is not sent any more",
+                "must be less than `send` ({} ms), because a Reply held for longer is dropped",
                 timing.send_ms
             );
             c.fail(Item::Pool(*i), "commit_wait", message);
         }
     }
     if timing.rho_ppm > 100_000 {
-        c.fail(Item::Global, "rho_ppm", "a clock that is off by more than 10 % cannot be worked with");
+        c.fail(Item::Global, "rho_ppm", "clock drift above 10% is not supported");
     }
     let pools: Vec<_> = pools.into_iter().map(|(_, p)| p).collect();
     let mut positions = Positions::new(&links, &pools, &relationships);
@@ -243,15 +243,15 @@ fn check_size(c: &mut Checker, wire: &v1::Network) {
     let octets = wire.encoded_len();
     if octets > OCTETS_MAX {
         let message = format!(
-            "is {octets} octets long, with what is left to the store written out, and may be {OCTETS_MAX}"
+            "is {octets} bytes after automatic settings are expanded; the limit is {OCTETS_MAX}"
         );
         c.fail(Item::Global, "network", message);
     }
     if wire.links.len() > LINKS_MAX {
-        c.fail(Item::Link(LINKS_MAX), "name", format!("is one too many: at most {LINKS_MAX} links may be"));
+        c.fail(Item::Link(LINKS_MAX), "name", format!("too many links (the limit is {LINKS_MAX})"));
     }
     if wire.pools.len() > POOLS_MAX {
-        let message = format!("is one too many: at most {POOLS_MAX} pools and shards of pools may be");
+        let message = format!("too many pools and pool shards (the limit is {POOLS_MAX})");
         c.fail(Item::Pool(POOLS_MAX), "name", message);
     }
 }
@@ -261,13 +261,13 @@ fn relay_supplied(c: &mut Checker, wire: &v1::Network) -> Vec<u16> {
     let mut codes = Vec::new();
     for code in &wire.relay_supplied {
         match u16::try_from(*code) {
-            Err(_) => c.fail(Item::Global, "relay_supplied", "an option code is below 65536"),
+            Err(_) => c.fail(Item::Global, "relay_supplied", "option codes must be at most 65535"),
             Ok(code) => match crate::options::catalogue::reserved(code) {
                 Some(reserved) => {
                     c.fail(
                         Item::Global,
                         "relay_supplied",
-                        format!("{code} is not a relay's: {}", reserved.what),
+                        format!("option {code} cannot be supplied by a relay: {}", reserved.what),
                     );
                 }
                 None => codes.push(code),
@@ -296,6 +296,6 @@ fn check_name(c: &mut Checker, item: Item, name: &str, seen: &mut BTreeSet<Strin
         c.fail(item, "name", crate::words::InvalidName(name.to_owned()).to_string());
     }
     if !seen.insert(name.to_owned()) {
-        c.fail(item, "name", format!("`{name}` is used twice: names are unique"));
+        c.fail(item, "name", format!("`{name}` is used twice; names must be unique"));
     }
 }

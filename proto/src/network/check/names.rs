@@ -28,7 +28,7 @@ pub(super) fn check_names(
         }
     }
     if prefix.contains('.') || prefix.len() > PREFIX_LEN_MAX {
-        c.fail(item, "names.prefix", format!("has no dot, and at most {PREFIX_LEN_MAX} characters"));
+        c.fail(item, "names.prefix", format!("must be at most {PREFIX_LEN_MAX} characters long and contain no dots"));
     }
     if let Some(label) =
         said.forbidden.iter().find(|label| label.contains('.') || encode_name(label).is_err())
@@ -36,19 +36,19 @@ pub(super) fn check_names(
         c.fail(
             item,
             "names.forbidden",
-            format!("`{label}` is not the first label of a name: write it as \"www\""),
+            format!("`{label}` is not a single DNS label, such as \"www\""),
         );
     }
     let names = Names { said: said.clone(), rule: rule(c, item, &said.rule, wire) };
     let (min, max) = names.ttl_bounds_secs();
     if min > max || max > TTL_SECS_MAX {
-        c.fail(item, "names.ttl_max", "must be at least `ttl_min`, and less than 68 years");
+        c.fail(item, "names.ttl_max", "must be at least `ttl_min` and less than 68 years");
     }
     if names.updates() && wire.zones.is_empty() {
-        c.fail(item, "names.update", "needs a [[zone]] that says where updates go");
+        c.fail(item, "names.update", "requires a [[zone]] to send updates to");
     }
     if said.unasked && !names.updates() {
-        c.fail(item, "names.unasked", "puts names into the DNS, and so needs `update`");
+        c.fail(item, "names.unasked", "requires `update`, because it adds names to DNS");
     }
     Some(Arc::new(names))
 }
@@ -59,9 +59,9 @@ fn rule(c: &mut Checker, item: Item, text: &str, wire: &v1::Network) -> Option<F
     }
     let classes: Vec<&str> = wire.classes.iter().map(|class| class.name.as_str()).collect();
     let why = match Formula::parse(text, &classes) {
-        Ok((_, uses)) if uses.size > RULE_SIZE_MAX => format!("has more than {RULE_SIZE_MAX} parts"),
+        Ok((_, uses)) if uses.size > RULE_SIZE_MAX => format!("has more than {RULE_SIZE_MAX} terms"),
         Ok((_, uses)) if !uses.pools.is_empty() => {
-            "cannot ask for a pool: use member() of a class that does".to_owned()
+            "cannot use pool(); test the pool in a class and use member() here".to_owned()
         }
         Ok((rule, _)) => return Some(rule),
         Err(error) => error.to_string(),
@@ -77,21 +77,21 @@ pub(super) fn check_zones(c: &mut Checker, zones: &[v1::Zone]) {
         if let Err(why) = encode_name(name) {
             c.fail(item, "name", why);
         } else if name.ends_with('.') || name.bytes().any(|octet| octet.is_ascii_uppercase()) {
-            c.fail(item, "name", "is written in small letters, without the last dot");
+            c.fail(item, "name", "must be lowercase, without a trailing dot");
         } else if !names.insert(name) {
-            c.fail(item, "name", format!("`{name}` is there twice: list all its servers in one zone"));
+            c.fail(item, "name", format!("duplicate zone `{name}`; list all its servers in one [[zone]]"));
         }
         let has_port =
             |server: &String| server.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
         if servers.is_empty() || !servers.iter().all(has_port) {
-            c.fail(item, "servers", "must list the servers that take updates, as [\"[2001:db8::53]:53\"]");
+            c.fail(item, "servers", "must list the DNS servers that accept updates, such as [\"[2001:db8::53]:53\"]");
         }
         if !key.is_empty() && encode_name(key).is_err() {
             // The text is not repeated, since it may be the secret.
             c.fail(
                 item,
                 "key",
-                "is not the name of a key. Its secret belongs into the store nodes' `[dns] keys`",
+                "invalid key name; the secret itself belongs in `[dns] keys` on the store nodes",
             );
         }
     }

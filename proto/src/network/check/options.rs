@@ -16,11 +16,11 @@ pub(super) fn options(c: &mut Checker, item: Item, raw: Option<&v1::DhcpOptions>
         c.fail(
             item,
             "options",
-            "are written as an older release wrote them: upgrade the program that sent them",
+            "uses the format of an older release; upgrade the tool that sent this configuration",
         );
     }
     if raw.is_some_and(|raw| raw.options.len() > PLACE_MAX) {
-        c.fail(item, "options", format!("are more than {PLACE_MAX} at one place"));
+        c.fail(item, "options", format!("too many options in one scope (the limit is {PLACE_MAX})"));
         return sound;
     }
     for (i, option) in raw.map(|raw| raw.options.as_slice()).unwrap_or_default().iter().enumerate() {
@@ -41,12 +41,12 @@ fn check_place(c: &mut Checker, (item, i): (Item, usize), before: &Options, valu
     let name = c.dictionary.name_of(&Instance { code: value.code, data: value.data.clone() });
     let before = before.iter().find(|before| before.key() == value.key());
     if before.is_some() && !c.dictionary.is_repeatable(value.code) {
-        c.fail_option(item, i, format!("`{name}` stands there twice, and may once"));
+        c.fail_option(item, i, format!("`{name}` may appear only once"));
     } else if before.is_some_and(|before| before.forced != value.forced) {
-        c.fail_option(item, i, format!("`{name}` is forced in part: force all of it or nothing"));
+        c.fail_option(item, i, format!("only some instances of `{name}` are forced; force all or none"));
     }
     if !value.forced && !is_requestable(value.code) {
-        let message = format!("nobody may ask for `{name}`: list it in `force`, or it is never sent");
+        let message = format!("clients cannot request `{name}`, so it is never sent unless you list it in `force`");
         c.fail_option(item, i, message);
     }
 }

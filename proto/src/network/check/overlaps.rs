@@ -71,7 +71,7 @@ pub(super) fn check_overlaps(c: &mut Checker, links: &[Link], pools: &[(usize, P
         let field = if pool.kind == IaKind::Pd { "prefixes" } else { "addresses" };
         let (first, last) = (pool.geometry.first_bits(), pool.geometry.last_bits());
         if let Some(other) = taken.overlapping(first, last) {
-            c.fail(item, field, format!("overlaps pool `{other}`: an address is in one pool"));
+            c.fail(item, field, format!("overlaps pool `{other}`; an address can belong to only one pool"));
             continue;
         }
         taken.add(first, last, &pool.name);
@@ -83,7 +83,7 @@ pub(super) fn check_overlaps(c: &mut Checker, links: &[Link], pools: &[(usize, P
             c.fail(
                 item,
                 field,
-                format!("overlaps the on-link prefix {on_link} of link `{link}`: delegate others"),
+                format!("overlaps the on-link prefix {on_link} of link `{link}`, which cannot be delegated"),
             );
         }
     }
@@ -102,7 +102,7 @@ fn on_link<'l>(c: &mut Checker, links: &'l [Link]) -> Spans<(Prefix, &'l str)> {
             }
         }
         if let Some((prefix, (other, name))) = clash {
-            let message = format!("{prefix} overlaps {other} of link `{name}`: a prefix is on one link");
+            let message = format!("{prefix} overlaps {other} of link `{name}`; a prefix can belong to only one link");
             c.fail(Item::Link(i), "prefixes", message);
         }
         for prefix in own {

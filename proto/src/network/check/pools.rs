@@ -57,7 +57,8 @@ pub(super) fn check_pools(
                 item,
                 "name",
                 format!(
-                    "pool `{}` is in no relationship: list it in one's `pools`, or write [auto] and leave it to the store",
+                    "pool `{}` is not in any relationship; add it to a relationship's `pools`, or add \
+                     [auto] to assign it automatically",
                     p.name
                 ),
             );
@@ -72,13 +73,13 @@ pub(super) fn check_pools(
             continue;
         };
         if kind == IaKind::Na && geometry.length_bits() != 128 {
-            c.fail(item, "addresses", "an address pool leases single addresses");
+            c.fail(item, "addresses", "an address pool must have a prefix length of 128");
         }
         if kind == IaKind::Na && !any_contains(prefixes, geometry.first_bits(), geometry.last_bits()) {
             c.fail(
                 item,
                 "addresses",
-                format!("lies in no prefix of link `{}`: clients could not use it", link.name),
+                format!("is not within a prefix of link `{}`, so clients could not use these addresses", link.name),
             );
         }
         options(c, item, p.options.as_ref());
@@ -88,7 +89,7 @@ pub(super) fn check_pools(
             && u32::from(geometry.range_bits()) > IN_ORDER_RANGE_BITS_MAX
         {
             let most = 1u32 << IN_ORDER_RANGE_BITS_MAX;
-            c.fail(item, "range_size", format!("is at most {most} where leases are given in order"));
+            c.fail(item, "range_size", format!("must be at most {most} with the `in-order` allocator"));
         }
         pools.push((i, pool(p, number(p.id, i), link.id, relationship, kind, geometry)));
     }
@@ -175,10 +176,10 @@ fn check_times(c: &mut Checker, item: Item, p: &v1::Pool) {
         c.fail(item, "mclt", "must be from 1s to 366d");
     }
     if p.reserve_permille.is_some_and(|part| part > 1000) {
-        c.fail(item, "reserve", "must be from 0 to 1, the whole pool");
+        c.fail(item, "reserve", "must be from 0 to 1 (the whole pool)");
     }
     if p.autonomy_ms == 0 {
-        c.fail(item, "autonomy", "must be above 0: without autonomy nothing could be leased");
+        c.fail(item, "autonomy", "must be greater than 0, or frontends could not assign any leases");
     }
 }
 
@@ -186,17 +187,17 @@ fn check_times(c: &mut Checker, item: Item, p: &v1::Pool) {
 fn check_exclude(c: &mut Checker, item: Item, p: &v1::Pool, kind: IaKind) {
     let Some(exclude) = p.exclude else { return };
     if kind != IaKind::Pd {
-        c.fail(item, "exclude_length", "is for pools of `prefixes` only: leave it out");
+        c.fail(item, "exclude_length", "applies only to pools with `prefixes`; remove it");
         return;
     }
     let Some(subnet_bits) = exclude.length_bits.checked_sub(p.length_bits).filter(|bits| *bits > 0) else {
-        c.fail(item, "exclude_length", "must be above the delegated length");
+        c.fail(item, "exclude_length", "must be greater than the delegated length");
         return;
     };
     if exclude.length_bits > 128 {
-        c.fail(item, "exclude_length", "a prefix has at most 128 bits");
+        c.fail(item, "exclude_length", "must be at most 128");
     } else if exclude.subnet.checked_shr(subnet_bits).unwrap_or(0) != 0 {
-        let message = format!("a delegated prefix has 2^{subnet_bits} of that length, counted from 0");
+        let message = format!("must be less than 2^{subnet_bits}, the number of subnets of that length in a delegated prefix");
         c.fail(item, "exclude_subnet", message);
     }
 }
@@ -204,7 +205,7 @@ fn check_exclude(c: &mut Checker, item: Item, p: &v1::Pool, kind: IaKind) {
 fn geometry(c: &mut Checker, item: Item, p: &v1::Pool) -> Option<Geometry> {
     let field = if p.kind == i32::from(v1::IaKind::Pd) { "prefixes" } else { "addresses" };
     let Ok((first, last)) = convert::ends(p) else {
-        c.fail(item, field, "is missing: write a prefix, or `first-last`");
+        c.fail(item, field, "is missing; expected a prefix or `first-last`");
         return None;
     };
     Geometry::new(first, last, p.length_bits, p.range_bits.unwrap_or(0))

@@ -28,7 +28,7 @@ pub(super) fn check_relationships(c: &mut Checker, wire: &v1::Network) -> (Vec<R
                     c.fail(item, "pools", format!("pool `{pool}` is listed twice"));
                 }
                 Some(_) if owner.contains_key(pool) => {
-                    c.fail(item, "pools", format!("pool `{pool}` is in two relationships: it may be in one"));
+                    c.fail(item, "pools", format!("pool `{pool}` is already in another relationship"));
                 }
                 Some(pool_id) => {
                     owner.insert(pool.clone(), id);
@@ -43,21 +43,21 @@ pub(super) fn check_relationships(c: &mut Checker, wire: &v1::Network) -> (Vec<R
             c.fail(
                 item,
                 "secondary",
-                "primary and secondary are the same frontend: leave `secondary` out for a standalone one",
+                "primary and secondary are the same frontend; omit `secondary` for a standalone frontend",
             );
         }
         if r.buckets() == BucketMode::Unspecified {
-            c.fail(item, "buckets", "is `hot-standby` or `load-balancing`");
+            c.fail(item, "buckets", "must be `hot-standby` or `load-balancing`");
         }
         if r.answering() == Answering::Unspecified {
-            c.fail(item, "answering", "is `buckets` or `any`");
+            c.fail(item, "answering", "must be `buckets` or `any`");
         }
         let preference = u8::try_from(r.preference).unwrap_or_else(|_| {
-            c.fail(item, "preference", "is from 0 to 255");
+            c.fail(item, "preference", "must be from 0 to 255");
             0
         });
         if !r.server_duid.is_empty() && !duids.insert(&r.server_duid) {
-            c.fail(item, "server_duid", "is that of another relationship: each is a server of its own");
+            c.fail(item, "server_duid", "already used by another relationship; each needs a unique server DUID");
         }
         // A file that was not applied yet has no server DUID. The store makes one and then checks again.
         let duid_octets: &[u8] = if r.server_duid.is_empty() { &[0, 4, 0] } else { &r.server_duid };

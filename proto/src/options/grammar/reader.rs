@@ -24,8 +24,8 @@ impl<'t> Reader<'t> {
 
     fn unexpected(&self) -> String {
         match self.rest.chars().next() {
-            Some(_) => format!("cannot be understood from `{}` on", self.rest),
-            None => "ends too early".to_owned(),
+            Some(_) => format!("syntax error at `{}`", self.rest),
+            None => "unexpected end of type".to_owned(),
         }
     }
 
@@ -61,14 +61,14 @@ impl<'t> Reader<'t> {
             return Ok(None);
         }
         self.rest = rest;
-        digits.parse().map(Some).map_err(|_| format!("`{digits}` is too large a number"))
+        digits.parse().map(Some).map_err(|_| format!("number `{digits}` is too large"))
     }
 
     /// Reads items up to a closing bracket or the end. A single item without a name is not a record.
     fn record(&mut self, close: Option<&str>) -> Result<Type, String> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            return Err(format!("nests deeper than {DEPTH_MAX} brackets"));
+            return Err(format!("brackets are nested more than {DEPTH_MAX} levels deep"));
         }
         let mut fields = Vec::new();
         let mut required = None;
@@ -148,7 +148,7 @@ impl<'t> Reader<'t> {
                 self.rest = at;
                 let known = "u8, u16, u32, bool, empty, address, ipv4, prefix, prefix4, name, string, opaque, len8(), \
                              len16(), (), {} and one{}";
-                return Err(format!("`{word}` is no type: there are {known}"));
+                return Err(format!("unknown type `{word}`; the supported types are {known}"));
             }
         })
     }
@@ -167,7 +167,7 @@ impl<'t> Reader<'t> {
             max = self.number()?.unwrap_or(most);
             self.expect(")")?;
             if min > max || max > most {
-                return Err(format!("{min}..{max} are no bounds of a number of {octets} octets"));
+                return Err(format!("invalid bounds {min}..{max} for a {octets}-byte integer"));
             }
         }
         Ok(Type::Unsigned { octets, min, max })
@@ -177,7 +177,7 @@ impl<'t> Reader<'t> {
     fn sub_options(&mut self, one: bool) -> Result<Type, String> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            return Err(format!("nests deeper than {DEPTH_MAX} brackets"));
+            return Err(format!("brackets are nested more than {DEPTH_MAX} levels deep"));
         }
         let mut known = Vec::new();
         if !self.take("}") {
@@ -196,7 +196,7 @@ impl<'t> Reader<'t> {
 
     fn sub_option(&mut self) -> Result<SubOption, String> {
         let Some(code) = self.number()? else { return Err(self.unexpected()) };
-        let code = u16::try_from(code).map_err(|_| format!("{code} is above 65535, the highest code"))?;
+        let code = u16::try_from(code).map_err(|_| format!("code {code} exceeds the maximum of 65535"))?;
         let name = self.word().ok_or_else(|| self.unexpected())?.to_owned();
         let count = if self.take("!") {
             Count::One
