@@ -29,6 +29,8 @@ pub mod session;
 pub mod time;
 pub mod tls;
 pub mod trace;
+pub mod unavailable;
+mod warning;
 pub mod words;
 
 /// Generated from `proto/leasehold/v1/*.proto`.

@@ -4,7 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::histogram::STEPS_US;
 use crate::tls::Security;
-use crate::v1::{FrontendActivity, ProcessInfo};
+use crate::v1::{FrontendActivity, ProcessInfo, Warning, WarningCode};
 
 /// The version of this program.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -24,13 +24,22 @@ impl ProcessInfo {
     #[must_use]
     pub fn own(security: &Security) -> Self {
         let material = security.material();
-        Self {
+        let mut own = Self {
             version: VERSION.to_owned(),
-            problems: security.expiry_warning().into_iter().collect(),
             unix_ms: unix_ms(),
             authority: material.as_ref().and_then(|own| own.authority()).unwrap_or_default().to_owned(),
             trusted: material.as_ref().map(|own| own.trusted().to_vec()).unwrap_or_default(),
-            activity: None,
+            ..Self::default()
+        };
+        own.add_problems(security.expiry_warning().map(|text| Warning::new(WarningCode::CertificateExpiring, text)));
+        own
+    }
+
+    /// Adds problems, both with their codes and as the plain text that older releases read.
+    pub fn add_problems(&mut self, problems: impl IntoIterator<Item = Warning>) {
+        for problem in problems {
+            self.problems.push(problem.text.clone());
+            self.coded_problems.push(problem);
         }
     }
 
@@ -44,6 +53,10 @@ impl ProcessInfo {
         Self {
             version: cut(&said.version, VERSION_CHARS_MAX),
             problems: said.problems.iter().take(PROBLEMS_MAX).map(|p| cut(p, PROBLEM_CHARS_MAX)).collect(),
+            coded_problems: Warning::received(&said.coded_problems, &said.problems)
+                .take(PROBLEMS_MAX)
+                .map(|p| Warning { code: p.code, subject: String::new(), text: cut(&p.text, PROBLEM_CHARS_MAX) })
+                .collect(),
             activity: said.activity.as_ref().map(|told| FrontendActivity {
                 answer_times: told.answer_times.iter().copied().take(STEPS_US.len() + 1).collect(),
                 reserve_pool: cut(&told.reserve_pool, POOL_CHARS_MAX),
@@ -90,6 +103,7 @@ mod tests {
         let heard = ProcessInfo::heard(Some(&said));
         let activity = heard.activity.unwrap();
         assert_eq!((activity.answer_times.len(), activity.reserve_pool.len()), (16, 100));
+        assert_eq!(heard.coded_problems, vec![Warning::new(WarningCode::Unspecified, "x".repeat(500)); 8]);
         assert_eq!(heard.trusted, vec!["x".repeat(200); 16]);
         assert_eq!((heard.version, heard.problems), ("1".repeat(32), vec!["x".repeat(500); 8]));
         assert!(release_order(&ProcessInfo::heard(None).version) < release_order(VERSION));

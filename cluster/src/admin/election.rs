@@ -2,13 +2,8 @@
 
 use std::error::Error;
 
+use leasehold_proto::unavailable::Unavailable;
 use tonic::{Code, ConnectError, Status};
-
-/// How the answers of a node begin while it waits for a leader. Released nodes tell this by words alone.
-const NO_LEADER: [&str; 3] =
-    ["no store node leads", "the store's leader changes", "the store nodes did not agree in time"];
-/// What a node says if a change may have been made.
-const IN_DOUBT: [&str; 2] = ["look before asking again", "this store node stops"];
 
 /// What one round over the nodes has met.
 #[derive(Debug, Default)]
@@ -31,8 +26,9 @@ impl Signs {
         }
         // A status from a node has no source. If the call broke off, the node may have acted on it. A refusal is final.
         let is_answer = status.source().is_none() && status.code() == Code::Unavailable;
-        self.is_barred |= !is_answer || IN_DOUBT.iter().any(|words| status.message().contains(words));
-        self.no_leader |= NO_LEADER.iter().any(|words| status.message().starts_with(words));
+        let reason = Unavailable::of(status);
+        self.is_barred |= !is_answer || reason == Some(Unavailable::OutcomeUnknown);
+        self.no_leader |= reason == Some(Unavailable::Election);
     }
 
     /// Whether an election seems under way, and nothing was done for certain.
@@ -52,6 +48,7 @@ mod tests {
             met.iter().for_each(|status| signs.note(status));
             signs.allow_another_round()
         };
+        // These are the texts of 0.2.0, which sends no codes.
         let election = Status::unavailable("no store node leads at the moment: try again in a second");
         let dead = Status::from_error(Box::new(ConnectError("refused".into())));
         let no_quorum = Status::unavailable("1 of 3 store nodes answers, 2 are needed; missing: a, b");
