@@ -34,12 +34,14 @@ pub struct ExportCommand {
 
 #[derive(Subcommand, Debug)]
 enum Server {
-    /// Write kea-leases6.csv and kea-dhcp6-serverid, and kea-leases6.sql if Kea has a database.
+    /// Export the leases and server DUID in Kea's format.
+    ///
+    /// Writes kea-leases6.csv and kea-dhcp6-serverid, plus kea-leases6.sql if Kea uses a lease database.
     Kea {
-        /// Kea's configuration, which has the numbers of its subnets.
+        /// Kea configuration file to read the subnet IDs from.
         file: PathBuf,
-        /// The folder for the files. They must not be there yet.
-        #[arg(long, value_name = "FOLDER")]
+        /// Output directory; existing files are never overwritten.
+        #[arg(long, value_name = "DIR")]
         out: PathBuf,
         #[command(flatten)]
         store: StoreArguments,
@@ -99,17 +101,19 @@ pub fn run(command: &ExportCommand) -> Result<(), Failure> {
     }
     if network.relationships.len() != 1 {
         output::tell(
-            "warning: there are several logical servers, and Kea has one DUID. Clients of the others find Kea when they rebind",
+            "warning: there are several relationships, but Kea can use only one server DUID; clients of the \
+             other relationships will reach Kea when they rebind",
         );
     }
     let names: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
-    output::print(format_args!("Wrote {} leases into {}: {}", rows.len(), out.display(), names.join(", ")))?;
+    output::print(format_args!("Wrote {} leases to {}: {}", rows.len(), out.display(), names.join(", ")))?;
     if lost.is_empty() {
         return Ok(());
     }
     let some = lost[..lost.len().min(TOLD_MAX)].join(", ");
     let why = format!(
-        "{} has no subnet or pool for {} leases, such as {some}: add these, and export again",
+        "{} has no subnet or pool for {} leases, such as {some}; add the missing subnets or pools and \
+         export again",
         file.display(),
         lost.len()
     );
@@ -124,9 +128,9 @@ async fn ask(access: &StoreAccess) -> Result<(v1::Network, Vec<v1::LeaseInfo>), 
         .await?;
     for frontend in frontends.frontends.iter().filter(|f| f.current && f.epoch > 0 && !f.closed) {
         let how = if frontend.live {
-            "still serves. Stop it, and export again into another folder"
+            "is still serving clients; stop it and export again to a different directory"
         } else {
-            "did not stop cleanly. Its last leases may be missing"
+            "did not shut down cleanly; its most recent leases may be missing"
         };
         output::tell(format_args!("warning: {} {how}", frontend.name));
     }
@@ -162,11 +166,11 @@ fn server_id(duid: &[u8]) -> Option<String> {
         [0, 2, a, b, c, d, ref rest @ ..] => ("EN", "enterprise-id", u32::from_be_bytes([a, b, c, d]), rest),
         [0, 3, a, b, ref rest @ ..] => ("LL", "htype", u16::from_be_bytes([a, b]).into(), rest),
         _ => {
-            return Some("Kea cannot have a DUID of this type. Clients find Kea when they rebind".to_owned());
+            return Some("Kea does not support this server DUID type; clients will reach Kea when they rebind".to_owned());
         }
     };
     Some(format!(
-        r#"Kea keeps this DUID only if its file has "server-id": {{ "type": "{kind}", "{key}": {number}, "identifier": "{}" }}"#,
+        r#"Kea keeps this DUID only if its configuration contains "server-id": {{ "type": "{kind}", "{key}": {number}, "identifier": "{}" }}"#,
         hex(rest)
     ))
 }
@@ -265,7 +269,7 @@ fn write(folder: &Path, files: &[(&str, String)]) -> Result<(), Failure> {
         Failure::new(ExitKind::Other, format!("cannot write {}: {why}", path.display()))
     };
     if let Some(there) = files.iter().map(|(name, _)| folder.join(name)).find(|path| path.exists()) {
-        return Err(wrong(&there, "it is there already: name another folder".to_owned()));
+        return Err(wrong(&there, "the file already exists; specify a different directory".to_owned()));
     }
     std::fs::create_dir_all(folder).map_err(|error| wrong(folder, error.to_string()))?;
     files.iter().try_for_each(|(name, text)| {

@@ -50,14 +50,14 @@ impl AdminProfile {
 
 fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<AdminProfile> {
     let Some(mut admin) = root.table("admin") else {
-        root.missing("admin", "write [admin] with store = [\"store-1:7547\", …]");
+        root.missing("admin", "add an [admin] table with store = [\"store-1:7547\", …]");
         return None;
     };
     let (has_store, at) = (admin.has("store"), admin.place("store"));
     let store = admin.list("store", peer_address);
     if store.is_empty() {
-        let what = if has_store { "has no usable address" } else { "is missing" };
-        admin.problem(at, "store", format!("{what}: list store nodes, as [\"store-1:7547\"]"));
+        let what = if has_store { "no valid address" } else { "missing" };
+        admin.problem(at, "store", format!("{what}; list the store nodes, such as [\"store-1:7547\"]"));
     }
     admin.done();
     let addresses: Vec<(String, Located<String>)> =

@@ -62,7 +62,8 @@ pub(super) fn advise(source: &Source, config: &AnyConfig) {
             SecurityConfig::InsecureLoopback if wanted.is_some() => root.warning(
                 root.place("insecure_loopback"),
                 "insecure_loopback",
-                "lets every user of this machine pass as any store node, frontend or administrator: for anything but a trial write [tls] instead",
+                "any user of this machine can impersonate a store node, frontend or administrator; \
+                 configure [tls] unless this is a test setup",
             ),
             SecurityConfig::InsecureLoopback => {}
         }
@@ -75,12 +76,14 @@ pub(super) fn advise(source: &Source, config: &AnyConfig) {
 fn count(table: &Table<'_>, store: &StoreFile) {
     let nodes = store.process.nodes.len();
     if nodes == 1 {
-        let message = "lists one node: while it is down no frontend can begin or be granted addresses, and its disk has the only copy of the leases; use three, but for a trial";
+        let message = "only one node is listed: its disk holds the only copy of the leases, and frontends cannot \
+             start or be granted ranges while it is down; use three nodes in production";
         return table.warning(table.place("node"), "node", message);
     }
     if nodes.is_multiple_of(2) {
         let message = format!(
-            "lists {nodes} nodes, of which {} must live: no more may fail than of {}; use three or five",
+            "a cluster of {nodes} nodes has a quorum of {}, so it tolerates no more failures than a cluster \
+             of {}; use three or five nodes",
             nodes / 2 + 1,
             nodes - 1
         );
@@ -91,14 +94,14 @@ fn count(table: &Table<'_>, store: &StoreFile) {
 /// Warns of a data folder below `~`, and of node addresses that no other machine can dial.
 fn places(table: &Table<'_>, store: &StoreFile) {
     if store.process.data_dir.iter().any(|part| part == "~") {
-        let message = "has a folder named `~`, since no shell reads this file: write out the home folder";
+        let message = "`~` is not expanded; use the full path of the home directory";
         table.warning(table.place("data"), "data", message);
     }
     for node in &store.process.nodes {
         let host = node.address.rsplit_once(':').map_or("", |(host, _)| host.trim_matches(['[', ']']));
         if host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
             let message = format!(
-                "{} at {} cannot be reached: write the address of its machine",
+                "{} is unreachable at the wildcard address {}; use the address of its machine",
                 node.name, node.address
             );
             table.warning(table.place("node"), "node", message);
@@ -122,7 +125,7 @@ fn addresses(table: &mut Table<'_>) {
     let mut listed = BTreeSet::new();
     for address in table.list("store", |text| Ok(text.to_owned())) {
         if !listed.insert(address.value.clone()) {
-            let message = format!("`{}` is listed twice: is another node meant?", address.value);
+            let message = format!("`{}` is listed twice; did you mean a different node?", address.value);
             table.warning(address.at, "store", message);
         }
     }
@@ -133,7 +136,9 @@ fn relays(root: &mut Table<'_>, frontend: &FrontendFile) {
     for (table, interface) in root.tables("interface").iter().zip(&frontend.interfaces) {
         if interface.relays && interface.link.is_some() {
             let message = format!(
-                "is true where clients are served too, so every host on {} can play relay, and take and release leases of any link: let relays speak by an interface of their own, or name them in the network file, as `relays` under [server]",
+                "{} also serves clients directly, so any host on it can pose as a relay and obtain or \
+                 release leases on any link; use a separate interface for relays, or list them in `relays` \
+                 under [server] in the network file",
                 interface.name
             );
             table.warning(table.place("relays"), "relays", message);
@@ -170,7 +175,7 @@ fn certificates(table: &Table<'_>, files: &TlsFiles, wanted: Option<(&str, Role,
         if let Err(error) = std::fs::File::open(path) {
             whole = false;
             let why = match error.kind() {
-                ErrorKind::NotFound => "is not there, on this machine".to_owned(),
+                ErrorKind::NotFound => "does not exist on this machine".to_owned(),
                 _ => format!("cannot be read: {error}"),
             };
             table.warning(table.place(key), key, format!("{} {why}", path.display()));
@@ -178,7 +183,7 @@ fn certificates(table: &Table<'_>, files: &TlsFiles, wanted: Option<(&str, Role,
     }
     if files.crl.is_none() && wanted.is_some() {
         let message =
-            "is not given: certificates that were revoked are accepted; name the authority's crl.pem";
+            "not set, so revoked certificates are accepted; set it to the CA's crl.pem";
         table.warning(table.at, "crl", message);
     }
     if !whole {
@@ -196,18 +201,20 @@ fn certificates(table: &Table<'_>, files: &TlsFiles, wanted: Option<(&str, Role,
         && (found.cluster(), found.role(), found.name()) != (cluster, role, name)
     {
         let message = format!(
-            "is the certificate of {found}, and this is the file of leasehold://{cluster}/{role}/{name}: correct the name, or issue another"
+            "the certificate was issued to {found}, but this file configures \
+             leasehold://{cluster}/{role}/{name}; correct the name or issue a new certificate"
         );
         table.warning(table.place("cert"), "cert", message);
     }
     if wanted.is_none() && !Role::LOOKING.contains(&found.role()) {
         let message = format!(
-            "is the certificate of {found}, and the store answers administrators, operators and viewers alone: issue one with `--role admin`, `operator` or `viewer`"
+            "the certificate was issued to {found}, but the admin, operator or viewer role is required; \
+             issue one with `--role admin`, `operator` or `viewer`"
         );
         table.warning(table.place("cert"), "cert", message);
     }
     if let Some(why) = material.is_refused() {
-        let message = format!("is refused by every node ({why}): issue another (`leasehold certs issue`)");
+        let message = format!("every node will reject this certificate ({why}); issue a new one with `leasehold certs issue`");
         table.warning(table.place("cert"), "cert", message);
     }
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
@@ -215,9 +222,9 @@ fn certificates(table: &Table<'_>, files: &TlsFiles, wanted: Option<(&str, Role,
     match left.div_euclid(DAY_SECS) {
         DAYS_LEFT_MIN.. => {}
         days @ 0.. => {
-            let message = format!("expires in {days} days: renew it (`leasehold certs renew`)");
+            let message = format!("expires in {days} days; renew it with `leasehold certs renew`");
             table.warning(table.place("cert"), "cert", message);
         }
-        _ => table.warning(table.place("cert"), "cert", "has expired: renew it (`leasehold certs renew`)"),
+        _ => table.warning(table.place("cert"), "cert", "expired; renew it with `leasehold certs renew`"),
     }
 }

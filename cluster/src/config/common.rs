@@ -71,13 +71,13 @@ pub(super) fn read_log(root: &mut Table<'_>) -> LogConfig {
         [LogLevel::Error, LogLevel::Warn, LogLevel::Info, LogLevel::Debug, LogLevel::Trace]
             .into_iter()
             .find(|level| level.as_str() == text)
-            .ok_or_else(|| format!("`{text}` is not a level: use error, warn, info, debug or trace"))
+            .ok_or_else(|| format!("invalid log level `{text}`: expected error, warn, info, debug or trace"))
     });
     let format = table.parsed("format", |text| match text {
         "text" => Ok(LogFormat::Text),
         "json" => Ok(LogFormat::Json),
         "journald" => Ok(LogFormat::Journald),
-        _ => Err(format!("`{text}` is not a format: use text, json or journald")),
+        _ => Err(format!("invalid log format `{text}`: expected text, json or journald")),
     });
     table.done();
     LogConfig {
@@ -97,7 +97,7 @@ pub(super) fn read_metrics(root: &mut Table<'_>) -> Option<MetricsConfig> {
     let mut table = root.table("metrics")?;
     let listen = table.required(
         "listen",
-        "write the address and port to listen on, as \"[::1]:9547\"",
+        "specify the address and port to listen on, such as \"[::1]:9547\"",
         listen_address,
     );
     table.done();
@@ -107,8 +107,8 @@ pub(super) fn read_metrics(root: &mut Table<'_>) -> Option<MetricsConfig> {
 /// An address to listen on.
 pub(super) fn listen_address(text: &str) -> Result<SocketAddr, String> {
     text.parse().map_err(|_| {
-        let why = address_fault(text).unwrap_or_else(|| "write IPV4:PORT or [IPV6]:PORT".to_owned());
-        format!("`{text}` is not an address to listen on: {why}")
+        let why = address_fault(text).unwrap_or_else(|| "expected IPV4:PORT or [IPV6]:PORT".to_owned());
+        format!("invalid listen address `{text}`: {why}")
     })
 }
 
@@ -124,7 +124,7 @@ pub(super) fn read_security(
     let tls = root.table("tls");
     match (insecure.filter(|flag| flag.value), tls) {
         (Some(flag), Some(tls)) => {
-            problem(flag.at, "insecure_loopback", "contradicts [tls]: keep one of the two".to_owned());
+            problem(flag.at, "insecure_loopback", "conflicts with [tls]; remove one of them".to_owned());
             read_tls(tls, source);
             None
         }
@@ -133,7 +133,8 @@ pub(super) fn read_security(
             for (field, address) in addresses.iter().filter(|(_, address)| !is_loopback(&address.value)) {
                 all_loopback = false;
                 let message = format!(
-                    "`{}` is not a loopback address, and `insecure_loopback = true` allows no other: configure [tls]",
+                    "`{}` is not a loopback address, which `insecure_loopback = true` requires; configure \
+                     [tls] instead",
                     address.value
                 );
                 problem(address.at, field, message);
@@ -142,7 +143,7 @@ pub(super) fn read_security(
         }
         (None, Some(tls)) => read_tls(tls, source).map(SecurityConfig::Tls),
         (None, None) => {
-            root.missing("tls", "write [tls] with ca, cert and key, as `leasehold certs issue` prints it");
+            root.missing("tls", "add a [tls] table with ca, cert and key, as printed by `leasehold certs issue`");
             None
         }
     }
@@ -150,11 +151,11 @@ pub(super) fn read_security(
 
 pub(super) fn read_tls(mut table: Table<'_>, source: &Source) -> Option<TlsFiles> {
     let path = |text: &str| {
-        if text.is_empty() { Err("is empty: name a file".to_owned()) } else { Ok(source.resolve(text)) }
+        if text.is_empty() { Err("must not be empty; specify a file".to_owned()) } else { Ok(source.resolve(text)) }
     };
-    let ca = table.required("ca", "name the file with the cluster's authority", path);
-    let cert = table.required("cert", "name the file with this node's certificate", path);
-    let key = table.required("key", "name the file with this node's private key", path);
+    let ca = table.required("ca", "specify the cluster's CA certificate file", path);
+    let cert = table.required("cert", "specify this node's certificate file", path);
+    let key = table.required("key", "specify this node's private key file", path);
     let crl = table.parsed("crl", path);
     table.done();
     Some(TlsFiles { ca: ca?.value, cert: cert?.value, key: key?.value, crl: crl.map(|crl| crl.value) })
@@ -168,8 +169,8 @@ pub(super) fn name(what: &'static str) -> impl Fn(&str) -> Result<String, String
 /// An address to connect to: `HOST:PORT` or `[IPV6]:PORT`.
 pub(crate) fn peer_address(text: &str) -> Result<String, String> {
     let unreadable = || {
-        let why = address_fault(text).unwrap_or_else(|| "write HOST:PORT or [IPV6]:PORT".to_owned());
-        format!("`{text}` is not an address to connect to: {why}")
+        let why = address_fault(text).unwrap_or_else(|| "expected HOST:PORT or [IPV6]:PORT".to_owned());
+        format!("invalid address `{text}`: {why}")
     };
     if let Ok(address) = text.parse::<SocketAddr>() {
         return if address.port() == 0 { Err(unreadable()) } else { Ok(text.to_owned()) };
@@ -193,10 +194,10 @@ fn address_fault(text: &str) -> Option<String> {
         let parts = address.split(':').count();
         let why = match parts {
             0..=7 if !address.contains("::") => {
-                format!("has {parts} parts of 8: write the others too, or `::` where they are 0")
+                format!("has only {parts} of 8 groups; add the rest, or use `::` for groups of zeros")
             }
-            _ if parts > 8 => format!("has {parts} parts, and an IPv6 address 8"),
-            _ => "is no IPv6 address".to_owned(),
+            _ if parts > 8 => format!("has {parts} groups, but an IPv6 address has 8"),
+            _ => "is not an IPv6 address".to_owned(),
         };
         return Some(format!("{address} {why}"));
     }
@@ -205,9 +206,9 @@ fn address_fault(text: &str) -> Option<String> {
         return None;
     }
     match port.parse::<u16>() {
-        Ok(0) => Some("port 0 is none: write one from 1 to 65535".to_owned()),
+        Ok(0) => Some("port 0 is out of range (1 to 65535)".to_owned()),
         Ok(_) => None,
-        Err(_) => Some(format!("port {port} is above 65535")),
+        Err(_) => Some(format!("port {port} is out of range (1 to 65535)")),
     }
 }
 
@@ -240,13 +241,13 @@ mod tests {
             assert!(peer_address(bad).is_err(), "{bad}");
         }
         for (bad, why) in [
-            ("store-1:75480", "connect to: port 75480 is above 65535"),
+            ("store-1:75480", "`: port 75480 is out of range"),
             (
                 "[2001:db8:ff:1]:7548",
-                "connect to: 2001:db8:ff:1 has 4 parts of 8: write the others too, or `::`",
+                "`: 2001:db8:ff:1 has only 4 of 8 groups; add the rest, or use `::`",
             ),
-            ("[::1]:0", "connect to: port 0 is none"),
-            ("2001:db8::1:7548", "connect to: write HOST:PORT or [IPV6]:PORT"),
+            ("[::1]:0", "`: port 0 is out of range"),
+            ("2001:db8::1:7548", "`: expected HOST:PORT or [IPV6]:PORT"),
         ] {
             let said = peer_address(bad).unwrap_err();
             assert!(said.contains(why), "{said}");

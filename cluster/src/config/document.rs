@@ -16,10 +16,10 @@ use super::outline::{KnownKey, Shape};
 
 /// The tables that only one kind of file has, and whose file that is.
 const KINDS: [(&str, &str); 4] = [
-    ("store", "a store node"),
-    ("frontend", "a frontend"),
-    ("admin", "an administrator"),
-    ("link", "the network"),
+    ("store", "a store node file"),
+    ("frontend", "a frontend node file"),
+    ("admin", "an admin profile"),
+    ("link", "a network file"),
 ];
 
 /// A value and its place in the file.
@@ -98,10 +98,10 @@ impl<'d> Table<'d> {
         let written = found.as_str().unwrap_or_default();
         // A number or a boolean in quotes.
         let is_quoted = match wanted {
-            "a whole number" => written.parse::<u64>().is_ok(),
+            "an integer" => written.parse::<u64>().is_ok(),
             _ => wanted.contains("`true`") && written.parse::<bool>().is_ok(),
         };
-        let remedy = if is_quoted { format!(": write {written} without quotes") } else { String::new() };
+        let remedy = if is_quoted { format!("; write {written} without quotes") } else { String::new() };
         self.problem(at, key, format!("must be {wanted}, not {}{remedy}", type_name(found)));
     }
 
@@ -113,10 +113,10 @@ impl<'d> Table<'d> {
                 self.problem(
                     self.at,
                     key,
-                    format!("is missing, and [{other}] is there: this is the file of {whose}"),
+                    format!("missing; this file contains [{other}], so it appears to be {whose}"),
                 );
             }
-            None => self.problem(self.at, key, format!("is missing: {remedy}")),
+            None => self.problem(self.at, key, format!("missing; {remedy}")),
         }
     }
 
@@ -125,7 +125,7 @@ impl<'d> Table<'d> {
         match value.get_ref().as_str() {
             Some(text) => Some(Located { value: text.to_owned(), at }),
             None => {
-                self.wrong_type(at, key, "a string in quotes", value.get_ref());
+                self.wrong_type(at, key, "a quoted string", value.get_ref());
                 None
             }
         }
@@ -175,7 +175,7 @@ impl<'d> Table<'d> {
     pub(crate) fn number(&mut self, key: &'static str, min: u64, max: u64) -> Option<Located<u64>> {
         let (at, value) = self.take(key, Shape::Number(min, max))?;
         let Some(integer) = value.get_ref().as_integer() else {
-            self.wrong_type(at, key, "a whole number", value.get_ref());
+            self.wrong_type(at, key, "an integer", value.get_ref());
             return None;
         };
         match whole_number(value.get_ref()).filter(|n| (min..=max).contains(n)) {
@@ -205,7 +205,7 @@ impl<'d> Table<'d> {
         if part.is_none() {
             let found = text.unwrap_or(type_name(value));
             let message = format!(
-                "must be {meaning}: from {} to 1, with three digits at most, not {found}",
+                "must be {meaning} (from {} to 1, with at most three decimal places), not {found}",
                 f64::from(least) / 1000.0
             );
             self.problem(at, key, message);
@@ -221,14 +221,14 @@ impl<'d> Table<'d> {
     ) -> Vec<Located<T>> {
         let Some((at, value)) = self.take(key, Shape::Texts) else { return Vec::new() };
         let Some(array) = value.get_ref().as_array() else {
-            self.wrong_type(at, key, "an array, as [\"…\", \"…\"]", value.get_ref());
+            self.wrong_type(at, key, "an array ([\"…\", \"…\"])", value.get_ref());
             return Vec::new();
         };
         let mut out = Vec::new();
         for item in array.iter() {
             let at = item.span().start;
             let Some(text) = item.get_ref().as_str() else {
-                self.wrong_type(at, key, "an array of strings in quotes", item.get_ref());
+                self.wrong_type(at, key, "an array of quoted strings", item.get_ref());
                 continue;
             };
             match parse(text) {
@@ -267,7 +267,7 @@ impl<'d> Table<'d> {
         for item in value.get_ref().as_array().into_iter().flat_map(|array| array.iter()) {
             match whole_number(item.get_ref()).filter(|number| (min..=max).contains(number)) {
                 Some(value) => out.push(Located { value, at: item.span().start }),
-                None => self.problem(at, key, format!("must be whole numbers from {min} to {max}")),
+                None => self.problem(at, key, format!("must be integers from {min} to {max}")),
             }
         }
         out
@@ -294,7 +294,7 @@ impl<'d> Table<'d> {
             (None, Some(integer)) => integer.as_str().to_owned(),
             (None, None) => type_name(value).to_owned(),
         };
-        let message = format!("must be a whole number from {min} to {max}, or \"{word}\", not {found}");
+        let message = format!("must be an integer from {min} to {max}, or \"{word}\", not {found}");
         self.problem(at, key, message);
         None
     }
@@ -326,7 +326,7 @@ impl<'d> Table<'d> {
         match value.get_ref().as_table() {
             Some(table) => Some(Self::new(self.field(key), at, table, self.problems)),
             None => {
-                self.wrong_type(at, key, &format!("a table: write [{}]", self.field(key)), value.get_ref());
+                self.wrong_type(at, key, &format!("a table ([{}])", self.field(key)), value.get_ref());
                 None
             }
         }
@@ -335,9 +335,9 @@ impl<'d> Table<'d> {
     /// An array of tables inside this one; an absent one is empty.
     pub(crate) fn tables(&mut self, key: &'static str) -> Vec<Self> {
         let Some((at, value)) = self.take(key, Shape::Tables) else { return Vec::new() };
-        let mut wanted = format!("an array of tables: write [[{}]]", self.field(key));
+        let mut wanted = format!("an array of tables ([[{}]])", self.field(key));
         if key == "option" {
-            wanted.push_str(" to define an option, or [options] to give options their values");
+            wanted.push_str(" of option definitions (option values belong in [options])");
         }
         let Some(array) = value.get_ref().as_array() else {
             self.wrong_type(at, key, &wanted, value.get_ref());
@@ -366,12 +366,12 @@ impl<'d> Table<'d> {
             let has_options = keys().any(|key| key == "options");
             let message = match nearest(key, keys()) {
                 None if has_options && by_name(key).is_some() => {
-                    format!("is an option: write it under `options`, as `options.{key}`")
+                    format!("this is a DHCPv6 option; set it as `options.{key}`")
                 }
                 Some(meant) => {
-                    format!("is not a known key here: did you mean `{meant}`? (known are {})", known())
+                    format!("unknown key; did you mean `{meant}`? (valid keys: {})", known())
                 }
-                None => format!("is not a known key here; known are {}", known()),
+                None => format!("unknown key; valid keys: {}", known()),
             };
             self.problem(*at, key, message);
         }
@@ -388,9 +388,9 @@ pub(crate) fn whole_number(value: &DeValue<'_>) -> Option<u64> {
 pub(crate) fn type_name(value: &DeValue<'_>) -> &'static str {
     match value {
         DeValue::String(_) => "a string",
-        DeValue::Integer(_) => "a whole number",
-        DeValue::Float(_) => "a number with a point",
-        DeValue::Boolean(_) => "`true` or `false`",
+        DeValue::Integer(_) => "an integer",
+        DeValue::Float(_) => "a floating-point number",
+        DeValue::Boolean(_) => "a boolean",
         DeValue::Datetime(_) => "a date or time",
         DeValue::Array(_) => "an array",
         DeValue::Table(_) => "a table",

@@ -135,7 +135,7 @@ impl<'s> Problems<'s> {
                 Ok(value)
             }
             _ => {
-                debug_assert!(any_error, "a value is refused with a reason");
+                debug_assert!(any_error, "a rejected value must have an error");
                 Err(ConfigErrors(found))
             }
         }

@@ -111,29 +111,29 @@ impl FrontendFile {
 
 fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendFile> {
     let Some(mut frontend) = root.table("frontend") else {
-        root.missing("frontend", "write [frontend] with name, cluster and store");
+        root.missing("frontend", "add a [frontend] table with name, cluster and store");
         return None;
     };
-    let own = frontend.required("name", "name this frontend as in its certificate", |text| {
+    let own = frontend.required("name", "specify the frontend name used in its certificate", |text| {
         FrontendId::new(text).map_err(|error| error.to_string())
     });
     let cluster =
-        frontend.required("cluster", "name the cluster as in its certificates", name("cluster name"));
+        frontend.required("cluster", "specify the cluster name used in the certificates", name("cluster name"));
     let (has_store, store_at) = (frontend.has("store"), frontend.place("store"));
     let store = frontend.list("store", peer_address);
     if !has_store {
         frontend
-            .missing("store", "list store nodes, as [\"store-1:7547\", \"store-2:7547\", \"store-3:7547\"]");
+            .missing("store", "list the store nodes, such as [\"store-1:7547\", \"store-2:7547\", \"store-3:7547\"]");
     } else if store.is_empty() {
-        frontend.problem(store_at, "store", "has no usable address: list at least one store node");
+        frontend.problem(store_at, "store", "no valid address; list at least one store node");
     }
     let port = frontend.number("listen_port", 1, u64::from(u16::MAX));
     let address = frontend.parsed("listen_address", |text| {
         text.parse::<Ipv6Addr>()
-            .map_err(|_| format!("`{text}` is not an IPv6 address; leave it out to serve all"))
+            .map_err(|_| format!("`{text}` is not an IPv6 address; omit the key to listen on all addresses"))
     });
     let lock_file = frontend.parsed("lock_file", |text| match text {
-        "" => Err("is empty: name a file, or leave it out".to_owned()),
+        "" => Err("must not be empty; specify a path or omit the key".to_owned()),
         text => Ok(problems.source.resolve(text)),
     });
     let status_socket = frontend.parsed("status_socket", |text| socket_path(problems.source, text));
@@ -144,7 +144,8 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
         problems.add(
             address.at,
             "frontend.listen_address",
-            format!("a socket bound to {} hears no multicast, so no [[interface]] can be served: leave one of the two out", address.value),
+            format!("a socket bound to {} cannot receive multicast, which [[interface]] requires; remove either \
+                 this key or the [[interface]] tables", address.value),
         );
     }
     let addresses: Vec<(String, Located<String>)> =
@@ -176,13 +177,13 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
 
 fn socket_path(source: &Source, text: &str) -> Result<PathBuf, String> {
     if text.is_empty() {
-        return Err("is empty: name a file, or leave it out".to_owned());
+        return Err("must not be empty; specify a path or omit the key".to_owned());
     }
     let path = source.resolve(text);
     let len = path.as_os_str().len();
     if len > SOCKET_PATH_MAX {
         let path = path.display();
-        return Err(format!("`{path}` has {len} bytes, and a socket's path no more than {SOCKET_PATH_MAX}"));
+        return Err(format!("`{path}` is {len} bytes long; the limit for a socket path is {SOCKET_PATH_MAX}"));
     }
     Ok(path)
 }
@@ -206,10 +207,10 @@ fn read_overload(root: &mut Table<'_>) -> Overload {
 fn read_interfaces(root: &mut Table<'_>) -> Vec<FrontendInterface> {
     let mut out: Vec<FrontendInterface> = Vec::new();
     for mut table in root.tables("interface") {
-        let interface = table.required("name", "name the interface as in `ip link`", |text| {
+        let interface = table.required("name", "specify the interface name shown by `ip link`", |text| {
             let fits = (1..=INTERFACE_NAME_MAX).contains(&text.len())
                 && !text.contains(|c: char| c == '/' || c.is_whitespace() || c.is_control());
-            let message = "cannot be an interface: names have 1 to 15 bytes, without `/` and white space";
+            let message = "is not a valid interface name: expected 1 to 15 bytes, without `/` or whitespace";
             if fits { Ok(text.to_owned()) } else { Err(format!("`{text}` {message}")) }
         });
         let has_link = table.has("link");
@@ -218,11 +219,11 @@ fn read_interfaces(root: &mut Table<'_>) -> Vec<FrontendInterface> {
         });
         let relays = table.bool("relays").is_some_and(|relays| relays.value);
         if !has_link && !relays {
-            table.missing("link", "name the link that clients on it belong to, or write `relays = true`");
+            table.missing("link", "specify the link for clients on this interface, or set `relays = true`");
         }
         if let Some(interface) = interface.as_ref().filter(|i| out.iter().any(|other| other.name == i.value))
         {
-            let message = format!("`{}` is listed twice: merge the two entries", interface.value);
+            let message = format!("`{}` is listed twice; merge the two entries", interface.value);
             table.problem(interface.at, "name", message);
         }
         table.done();

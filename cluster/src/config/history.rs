@@ -16,27 +16,27 @@ const KEEP_MIN: Duration = Duration::from_secs(3600);
 /// Reads the table, if there is one. `data`: the node's data folder.
 pub(super) fn read(root: &mut Table<'_>, source: &Source, data: &Path) -> Option<HistoryConfig> {
     let mut table = root.table("history")?;
-    let keep = table.required("keep", "say for how long changes are kept, as \"90d\"", |text| {
+    let keep = table.required("keep", "specify how long to keep the lease history, such as \"90d\"", |text| {
         let keep = parse_span(text)?;
         if keep < KEEP_MIN {
-            return Err(format!("`{text}` is less than an hour (`m` is minutes): write days, as \"180d\""));
+            return Err(format!("`{text}` is below the minimum of one hour (`m` means minutes); use days, such as \"180d\""));
         }
         Ok(keep)
     });
     let path = |text: &str| match text {
-        "" => Err("is empty: write a path, or leave it out".to_owned()),
+        "" => Err("must not be empty; specify a path or omit the key".to_owned()),
         text => Ok(source.resolve(text)),
     };
     let folder = table.parsed("folder", path).map_or_else(|| data.join("history"), |folder| folder.value);
     let (file, syslog, hash_key) =
         (table.parsed("file", path), table.parsed("syslog", path), table.parsed("hash_key", path));
     if let (Some(_), Some(syslog)) = (&file, &syslog) {
-        table.problem(syslog.at, "syslog", "stands beside `file`: lines go to one of the two");
+        table.problem(syslog.at, "syslog", "conflicts with `file`; set only one of them");
     }
     let to =
         file.map(|file| LinesTo::File(file.value)).or(syslog.map(|socket| LinesTo::Syslog(socket.value)));
     if let (None, Some(key)) = (&to, &hash_key) {
-        table.problem(key.at, "hash_key", "is for the lines of `file` or `syslog`, and neither is there");
+        table.problem(key.at, "hash_key", "requires `file` or `syslog`");
     }
     table.done();
     let lines = to.map(|to| Lines { to, hash_key: hash_key.map(|key| key.value) });

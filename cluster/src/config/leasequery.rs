@@ -17,7 +17,7 @@ const CONNECTIONS_MAX: u64 = 64;
 pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Option<LeasequeryConfig> {
     let mut table = root.table("leasequery")?;
     if !table.has("allow") || table.is_empty_list("allow") {
-        table.missing("allow", "list who may ask, as [\"2001:db8:ff::/64\"]");
+        table.missing("allow", "list the allowed requestors, such as [\"2001:db8:ff::/64\"]");
     }
     let allow = table.list("allow", parse_prefix_or_address).into_iter().map(|prefix| prefix.value).collect();
     let [bulk, active, insecure] =
@@ -32,13 +32,13 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Option<LeasequeryCo
     let has_tls = table.has("tls");
     let tls = table.table("tls").and_then(|tls| read_tls(tls, source));
     for (key, is_wrong, message) in [
-        ("active", active && !bulk, "needs `bulk = true`, since requestors begin with a bulk leasequery"),
+        ("active", active && !bulk, "requires `bulk = true`, because requestors start with a bulk leasequery"),
         (
             "active",
             active && !has_tls && !insecure,
-            "needs [leasequery.tls], or `insecure = true` to do without",
+            "requires [leasequery.tls], or `insecure = true` to run without TLS",
         ),
-        ("tls", has_tls && !bulk, "is for TCP: write `bulk = true`"),
+        ("tls", has_tls && !bulk, "requires `bulk = true`, because TLS applies only to TCP"),
     ] {
         if is_wrong {
             table.problem(table.place(key), key, message);

@@ -65,13 +65,14 @@ pub struct ConfigCommand {
 
 #[derive(Debug, Subcommand)]
 enum ConfigAction {
-    /// Check a file of a store node, a frontend, an administrator or the network; print its effective form, or its
-    /// errors.
+    /// Validate a node file, admin profile or network file.
+    ///
+    /// Prints the effective configuration, including defaults, or lists the errors in the file.
     Check {
-        /// The file.
+        /// File to validate.
         file: PathBuf,
     },
-    /// Print a JSON schema of the network file, with which editors complete keys and explain them.
+    /// Print the network file's JSON Schema, for completion and help in editors.
     Schema,
 }
 
@@ -201,7 +202,7 @@ const KIND_KEYS: [(&[&str], Kind); 4] = [
 fn kind(source: &Source) -> Result<Kind, ConfigErrors> {
     let problems = Problems::new(source);
     if source.text.trim().is_empty() {
-        problems.add(0, "", "is empty");
+        problems.add(0, "", "the file is empty");
         return problems.finish(None);
     }
     let kind = parse(&problems).as_ref().and_then(|document| {
@@ -214,19 +215,21 @@ fn kind(source: &Source) -> Result<Kind, ConfigErrors> {
                 let slips = root.rest().into_iter().filter_map(|(key, at, _)| Some((key, at, nearest(key, known())?)));
                 match slips.min_by_key(|(_, at, _)| *at) {
                     Some((key, at, meant)) => {
-                        problems.add(at, key, format!("is not a known key here: did you mean `{meant}`?"));
+                        problems.add(at, key, format!("unknown key; did you mean `{meant}`?"));
                     }
                     None => problems.add(
                         0,
                         "",
-                        "is of no known kind: a store node's file has [store], a frontend's [frontend], an administrator's [admin], the network's [[link]]",
+                        "unknown file type: expected [store] or [frontend] (node file), [admin] (admin \
+                         profile) or [[link]] (network file)",
                     ),
                 }
             }
             (Some(_), Some(_)) => problems.add(
                 0,
                 "",
-                "mixes kinds: [store], [frontend], [admin], and [[link]] with [[pool]] and [[relationship]], belong into separate files",
+                "mixed file types: [store], [frontend], [admin] and the network configuration ([[link]], \
+                 [[pool]], [[relationship]]) each need a separate file",
             ),
         }
         None

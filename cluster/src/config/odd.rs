@@ -15,15 +15,15 @@ impl std::fmt::Display for Odd {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { character, what, instead } = self;
         match ascii_of(*character) {
-            Some(ascii) => write!(f, "{character} (U+{:04X}), {what}: write {ascii}", u32::from(*character)),
-            None => write!(f, "{what} (U+{:04X}): {instead}", u32::from(*character)),
+            Some(ascii) => write!(f, "{character} (U+{:04X}), {what}; replace it with {ascii}", u32::from(*character)),
+            None => write!(f, "{what} (U+{:04X}); {instead}", u32::from(*character)),
         }
     }
 }
 
 /// The character's name and remedy, if it is such a character.
 pub(super) fn odd(character: char) -> Option<Odd> {
-    const SPACE: &str = "write an ordinary space, or none";
+    const SPACE: &str = "delete it or replace it with an ordinary space";
     const DELETE: &str = "delete it";
     let (what, instead) = match character {
         '“' | '”' | '„' | '‟' | '«' | '»' | '″' => ("a typographic quote", ""),
@@ -31,8 +31,8 @@ pub(super) fn odd(character: char) -> Option<Odd> {
         '‐' | '‑' | '‒' | '–' | '—' | '―' | '−' => ("a typographic dash", ""),
         '\u{ff01}'..='\u{ff5e}' => ("a full-width character", ""),
         '\u{a0}' | '\u{202f}' => ("a no-break space", SPACE),
-        '\u{2000}'..='\u{200a}' | '\u{205f}' | '\u{3000}' => ("a space of another width", SPACE),
-        '\u{85}' | '\u{2028}' | '\u{2029}' => ("a line end of another kind", "write an ordinary one"),
+        '\u{2000}'..='\u{200a}' | '\u{205f}' | '\u{3000}' => ("a typographic space", SPACE),
+        '\u{85}' | '\u{2028}' | '\u{2029}' => ("a Unicode line separator", "replace it with a newline"),
         '\u{200b}'..='\u{200f}'
         | '\u{202a}'..='\u{202e}'
         | '\u{2060}'..='\u{2069}'
@@ -92,7 +92,7 @@ fn ascii_of(character: char) -> Option<char> {
 pub(super) fn named(message: String) -> String {
     let quoted = || message.split('`').skip(1).step_by(2);
     match quoted().flat_map(str::chars).find_map(odd).or_else(|| quoted().find_map(disguised)) {
-        Some(odd) => format!("{message} (it has {odd})"),
+        Some(odd) => format!("{message} (the value contains {odd})"),
         None => message,
     }
 }
@@ -123,12 +123,12 @@ mod tests {
     #[test]
     fn characters_that_look_like_others_are_named_with_what_to_write() {
         let said = |line: &str| in_line(line).map(|(column, odd)| format!("{column}: {odd}"));
-        assert_eq!(said("name = “lan”").unwrap(), "8: “ (U+201C), a typographic quote: write \"");
+        assert_eq!(said("name = “lan”").unwrap(), "8: “ (U+201C), a typographic quote; replace it with \"");
         assert_eq!(
             said("name\u{a0}= \"a\"").unwrap(),
-            "5: a no-break space (U+00A0): write an ordinary space, or none"
+            "5: a no-break space (U+00A0); delete it or replace it with an ordinary space"
         );
-        assert_eq!(said("name ＝ 1").unwrap(), "6: ＝ (U+FF1D), a full-width character: write =");
+        assert_eq!(said("name ＝ 1").unwrap(), "6: ＝ (U+FF1D), a full-width character; replace it with =");
         assert_eq!(said("a = \"“in a string”\" # – and in a comment"), None);
     }
 
@@ -137,11 +137,11 @@ mod tests {
         assert_eq!(named("there is no link `lan`".to_owned()), "there is no link `lan`");
         assert_eq!(
             named("there is no link `lan\u{200b}`".to_owned()),
-            "there is no link `lan\u{200b}` (it has an invisible character (U+200B): delete it)"
+            "there is no link `lan\u{200b}` (the value contains an invisible character (U+200B); delete it)"
         );
         assert_eq!(
             named("there is no link `fl\u{430}t`: did you mean `flat`?".to_owned()),
-            "there is no link `fl\u{430}t`: did you mean `flat`? (it has \u{430} (U+0430), a Cyrillic letter: write a)"
+            "there is no link `fl\u{430}t`: did you mean `flat`? (the value contains \u{430} (U+0430), a Cyrillic letter; replace it with a)"
         );
         let russian = "`\u{441}\u{435}\u{442}\u{44c}` is no name".to_owned();
         assert_eq!(named(russian.clone()), russian);

@@ -15,7 +15,7 @@ use super::error::{ConfigError, ConfigErrors};
 
 /// The longest file that is read, in octets: eight times the longest network. So reading `/dev/zero` ends soon.
 pub(crate) const OCTETS_MAX: u64 = 64 << 20;
-const NOT_UTF_8: &str = "is not UTF-8";
+const NOT_UTF_8: &str = "invalid UTF-8";
 
 /// The text of a file. It finds the line of an offset.
 #[derive(Clone, Debug)]
@@ -47,9 +47,9 @@ impl Source {
         let mut octets = Vec::new();
         let read = File::open(path).and_then(|file| file.take(OCTETS_MAX + 1).read_to_end(&mut octets));
         let decoded = match read {
-            Err(error) => Err(format!("cannot be read: {error}")),
+            Err(error) => Err(format!("cannot read the file: {error}")),
             Ok(len) if len as u64 > OCTETS_MAX => {
-                Err(format!("is no configuration: it is longer than {} MiB", OCTETS_MAX >> 20))
+                Err(format!("the file exceeds the {} MiB limit for configuration files", OCTETS_MAX >> 20))
             }
             Ok(_) => decode(&octets),
         };
@@ -88,7 +88,8 @@ impl Source {
         let column = 1 + self.text[begin..at].chars().count();
         let (character, ..) = WINDOWS_1252.decode(std::slice::from_ref(&octet));
         format!(
-            "{NOT_UTF_8}: column {column} has the octet 0x{octet:02x}, which is `{character}` if the file was saved in Windows-1252, and something else in other code pages: save the file as UTF-8"
+            "{NOT_UTF_8}: byte 0x{octet:02x} in column {column} (`{character}` if the encoding is \
+             Windows-1252); save the file as UTF-8"
         )
     }
 }
@@ -99,7 +100,7 @@ type Decoded = (String, Vec<(usize, u8)>);
 fn decode(octets: &[u8]) -> Result<Decoded, String> {
     // This comes first, since the little-endian mark of UTF-32 begins with that of UTF-16.
     if octets.starts_with(&[0xff, 0xfe, 0, 0]) || octets.starts_with(&[0, 0, 0xfe, 0xff]) {
-        return Err("is in UTF-32: save it as UTF-8".to_owned());
+        return Err("UTF-32 is not supported; save the file as UTF-8".to_owned());
     }
     let (encoding, marked) = match Encoding::for_bom(octets) {
         Some((encoding, mark_len)) => (encoding, &octets[mark_len..]),
@@ -109,12 +110,12 @@ fn decode(octets: &[u8]) -> Result<Decoded, String> {
         utf_8(marked)
     } else {
         let text = encoding.decode_without_bom_handling_and_without_replacement(marked);
-        let broken = || format!("is in {}, with parts that are not: save it as UTF-8", encoding.name());
+        let broken = || format!("invalid {}; save the file as UTF-8", encoding.name());
         (text.ok_or_else(broken)?.into_owned(), Vec::new())
     };
     if let Some(at) = text.find('\0') {
         let line = 1 + text[..at].matches('\n').count();
-        return Err(format!("is not a text file: line {line} has a zero octet"));
+        return Err(format!("not a text file: line {line} contains a NUL byte"));
     }
     Ok((with_line_ends(&text), undecoded))
 }
@@ -127,7 +128,7 @@ pub(crate) fn editable_text(octets: &[u8]) -> Result<String, String> {
     super::parse(&problems);
     let errors = problems.finish(Some(())).err().into_iter().flat_map(|errors| errors.0);
     match errors.into_iter().find(|error| error.message.starts_with(NOT_UTF_8)) {
-        Some(error) => Err(format!("line {} {}", error.line, error.message)),
+        Some(error) => Err(format!("line {}: {}", error.line, error.message)),
         None => Ok(text),
     }
 }
@@ -135,7 +136,7 @@ pub(crate) fn editable_text(octets: &[u8]) -> Result<String, String> {
 /// The text of a file that a spreadsheet has saved. What is not Unicode is taken as Windows-1252, and `true` says so.
 pub(crate) fn spreadsheet_text(octets: &[u8]) -> Result<(String, bool), String> {
     if octets.starts_with(b"PK\x03\x04") || octets.starts_with(&[0xd0, 0xcf, 0x11, 0xe0]) {
-        return Err("is a workbook or an archive: save the sheet as CSV".to_owned());
+        return Err("workbooks and archives are not supported; save the sheet as CSV".to_owned());
     }
     let (text, undecoded) = decode(octets)?;
     Ok(if undecoded.is_empty() {

@@ -22,9 +22,9 @@ pub fn parse_span(text: &str) -> Result<Duration, String> {
         (Ok(number), Some(factor)) => number
             .checked_mul(factor)
             .map(Duration::from_millis)
-            .ok_or_else(|| format!("`{text}` is too long a span")),
+            .ok_or_else(|| format!("duration `{text}` is too long")),
         _ => Err(format!(
-            "`{text}` is not a span of time: write a whole number and a unit, as 500ms, 90s, 15m, 2h or 1d"
+            "invalid duration `{text}`: expected an integer and a unit, such as 500ms, 90s, 15m, 2h or 1d"
         )),
     }
 }
@@ -55,11 +55,11 @@ pub(crate) fn parse_lifetime(text: &str) -> Result<Lifetime, String> {
     }
     let span = parse_span(text)?;
     if span.subsec_millis() != 0 {
-        return Err(format!("`{text}` is not a whole number of seconds, as DHCPv6 counts lifetimes"));
+        return Err(format!("invalid lifetime `{text}`: DHCPv6 does not support fractions of a second"));
     }
     match u32::try_from(span.as_secs()) {
         Ok(secs) if secs != u32::MAX => Ok(Lifetime::from_wire(secs)),
-        _ => Err(format!("`{text}` is longer than a lifetime can be: write `infinite`")),
+        _ => Err(format!("`{text}` exceeds the maximum finite lifetime; use `infinite`")),
     }
 }
 

@@ -81,20 +81,20 @@ impl StoreFile {
 
 fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile> {
     let Some(mut store) = root.table("store") else {
-        root.missing("store", "write [store] with name, cluster, data and listen");
+        root.missing("store", "add a [store] table with name, cluster, data and listen");
         return None;
     };
-    let own = store.required("name", "name this node as in its certificate", name("node name"));
-    let cluster = store.required("cluster", "name the cluster as in its certificates", name("cluster name"));
-    let data = store.required("data", "name the folder for this node's data", |text| {
+    let own = store.required("name", "specify the node name used in its certificate", name("node name"));
+    let cluster = store.required("cluster", "specify the cluster name used in the certificates", name("cluster name"));
+    let data = store.required("data", "specify this node's data directory", |text| {
         if text.is_empty() {
-            Err("is empty: name a folder".to_owned())
+            Err("must not be empty; specify a directory".to_owned())
         } else {
             Ok(problems.source.resolve(text))
         }
     });
     let listen =
-        store.required("listen", "write the address and port to listen on, as \"[::]:7547\"", listen_address);
+        store.required("listen", "specify the address and port to listen on, such as \"[::]:7547\"", listen_address);
     let nodes = read_nodes(&mut store, own.as_ref());
     store.done();
 
@@ -119,7 +119,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         history::read(&mut root, problems.source, data.as_ref().map_or(Path::new(""), |data| &data.value));
     let timing = read_raft(&mut root);
     let dns_keys = root.table("dns").and_then(|mut table| {
-        let keys = table.required("keys", "name the file with the keys for DNS updates", |text| {
+        let keys = table.required("keys", "specify the file that contains the TSIG keys for DNS updates", |text| {
             Ok(problems.source.resolve(text))
         });
         table.done();
@@ -150,18 +150,18 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
 fn read_nodes(store: &mut Table<'_>, own: Option<&Located<String>>) -> Vec<Located<NodeAddress>> {
     let tables = store.tables("node");
     if tables.is_empty() {
-        store.missing("node", "list every initial store node, this one included, as [[store.node]]");
+        store.missing("node", "add a [[store.node]] table for each initial store node, including this one");
     }
     let listed = !tables.is_empty();
     let mut nodes: Vec<Located<NodeAddress>> = Vec::new();
     let mut complete = true;
     for mut table in tables {
-        let node = table.required("name", "name the node as in its certificate", name("node name"));
+        let node = table.required("name", "specify the node name used in its certificate", name("node name"));
         let address =
-            table.required("address", "write where the node is reached, as \"store-1:7547\"", peer_address);
+            table.required("address", "specify the node's address and port, such as \"store-1:7547\"", peer_address);
         for other in &nodes {
             if let Some(node) = node.as_ref().filter(|node| node.value == other.value.name) {
-                table.problem(node.at, "name", format!("`{}` is listed twice: names are unique", node.value));
+                table.problem(node.at, "name", format!("`{}` is listed twice; node names must be unique", node.value));
             }
             if let Some(address) = address.as_ref().filter(|address| address.value == other.value.address) {
                 table.problem(address.at, "address", format!("`{}` is listed twice", address.value));
@@ -184,7 +184,7 @@ fn read_nodes(store: &mut Table<'_>, own: Option<&Located<String>>) -> Vec<Locat
         && !nodes.iter().any(|node| node.value.name == own.value)
     {
         let message =
-            format!("`{}` is not among the [[store.node]] entries: add it, or correct the name", own.value);
+            format!("`{}` has no [[store.node]] entry; add one or correct the name", own.value);
         store.problem(own.at, "name", message);
     }
     nodes
@@ -200,7 +200,7 @@ fn read_raft(root: &mut Table<'_>) -> Timing {
     let timing =
         Timing { heartbeat: value(&heartbeat, default.heartbeat), silence: value(&silence, default.silence) };
     if timing.heartbeat.is_zero() {
-        table.problem(at(&heartbeat, &table), "heartbeat", "must be above 0");
+        table.problem(at(&heartbeat, &table), "heartbeat", "must be greater than 0");
     }
     if timing.silence <= timing.heartbeat * 4 {
         let message = format!("must be more than four times the heartbeat ({})", span_text(timing.heartbeat));

@@ -27,7 +27,7 @@ pub(crate) fn parse<'s>(problems: &Problems<'s>) -> Option<Spanned<DeTable<'s>>>
                 let (at, message) = twice::explain(source, offset);
                 problems.add(at, "", message);
             }
-            None => problems.add(offset, "", format!("is not TOML: {}", error.message())),
+            None => problems.add(offset, "", format!("invalid TOML: {}", error.message())),
         }
     }
     if !errors.is_empty() {
@@ -48,11 +48,11 @@ fn cause(source: &Source, offset: usize) -> Option<String> {
     }
     if line.trim_start().starts_with("```") {
         return Some(
-            "is the mark around an example, which does not belong to it: delete this line".to_owned(),
+            "unexpected Markdown code fence; delete this line".to_owned(),
         );
     }
     let (column, odd) = odd::in_line(line)?;
-    Some(format!("is not TOML: column {column} has {odd}"))
+    Some(format!("invalid TOML: column {column} contains {odd}"))
 }
 
 /// Octets inside keys and values that are not UTF-8. In comments they do no harm.

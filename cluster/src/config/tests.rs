@@ -132,13 +132,13 @@ silence = "300ms"
     assert_eq!(
         errors(text),
         "etc/leasehold.toml:3: store.name: node name `S1` is not usable: use 1 to 63 characters out of lowercase letters, digits, `-` and `.`
-etc/leasehold.toml:6: store.listen: `0.0.0.0:7001` is not a loopback address, and `insecure_loopback = true` allows no other: configure [tls]
-etc/leasehold.toml:7: store.lisen: is not a known key here: did you mean `listen`? (known are `name`, `cluster`, `data`, `listen`, `node`)
-etc/leasehold.toml:10: store.node[1].address: `127.0.0.1` is not an address to connect to: write HOST:PORT or [IPV6]:PORT
-etc/leasehold.toml:13: store.node[1].address: `10.0.0.2:7001` is not a loopback address, and `insecure_loopback = true` allows no other: configure [tls]
-etc/leasehold.toml:15: store.node[3].name: `s2` is listed twice: names are unique
-etc/leasehold.toml:18: log.level: `loud` is not a level: use error, warn, info, debug or trace
-etc/leasehold.toml:20: raft.heartbeat: `200` is not a span of time: write a whole number and a unit, as 500ms, 90s, 15m, 2h or 1d
+etc/leasehold.toml:6: store.listen: `0.0.0.0:7001` is not a loopback address, which `insecure_loopback = true` requires; configure [tls] instead
+etc/leasehold.toml:7: store.lisen: unknown key; did you mean `listen`? (valid keys: `name`, `cluster`, `data`, `listen`, `node`)
+etc/leasehold.toml:10: store.node[1].address: invalid address `127.0.0.1`: expected HOST:PORT or [IPV6]:PORT
+etc/leasehold.toml:13: store.node[1].address: `10.0.0.2:7001` is not a loopback address, which `insecure_loopback = true` requires; configure [tls] instead
+etc/leasehold.toml:15: store.node[3].name: `s2` is listed twice; node names must be unique
+etc/leasehold.toml:18: log.level: invalid log level `loud`: expected error, warn, info, debug or trace
+etc/leasehold.toml:20: raft.heartbeat: invalid duration `200`: expected an integer and a unit, such as 500ms, 90s, 15m, 2h or 1d
 etc/leasehold.toml:21: raft.silence: must be more than four times the heartbeat (100ms)"
     );
 }
@@ -157,7 +157,7 @@ address = "127.0.0.1:7001"
 "#;
     assert_eq!(
         errors(text),
-        "etc/leasehold.toml:3: store.name: `s9` is not among the [[store.node]] entries: add it, or correct the name"
+        "etc/leasehold.toml:3: store.name: `s9` has no [[store.node]] entry; add one or correct the name"
     );
 }
 
@@ -224,7 +224,7 @@ fn frontend_overload_is_read_and_bounded() {
     assert_eq!(
         errors(&wrong),
         "etc/leasehold.toml:7: overload.receive_buffer_bytes: must be from 65536 to 1073741824, not 1
-etc/leasehold.toml:8: overload.priority: is not a known key here: did you mean `priorities`? (known are `priorities`, `receive_buffer_bytes`, `send_threads`)"
+etc/leasehold.toml:8: overload.priority: unknown key; did you mean `priorities`? (valid keys: `priorities`, `receive_buffer_bytes`, `send_threads`)"
     );
 }
 
@@ -244,20 +244,20 @@ relays = 1
     let long = "s".repeat(120);
     let with_socket = |path: &str| errors(&format!("[frontend]\nstatus_socket = \"{path}\"\n"));
     assert!(with_socket(&long).contains("toml:2: frontend.status_socket: `etc/s"), "{}", with_socket(&long));
-    assert!(with_socket("").contains("frontend.status_socket: is empty"), "{}", with_socket(""));
+    assert!(with_socket("").contains("frontend.status_socket: must not be empty"), "{}", with_socket(""));
     let no_lock = errors("[frontend]\nlock_file = \"\"\n");
-    assert!(no_lock.contains("toml:2: frontend.lock_file: is empty"), "{no_lock}");
+    assert!(no_lock.contains("toml:2: frontend.lock_file: must not be empty"), "{no_lock}");
     assert_eq!(
         errors(text),
-        "etc/leasehold.toml:1: frontend.cluster: is missing: name the cluster as in its certificates
-etc/leasehold.toml:1: tls: is missing: write [tls] with ca, cert and key, as `leasehold certs issue` prints it
-etc/leasehold.toml:3: frontend.store: has no usable address: list at least one store node
-etc/leasehold.toml:4: frontend.listen_address: a socket bound to ::1 hears no multicast, so no [[interface]] can be served: leave one of the two out
+        "etc/leasehold.toml:1: frontend.cluster: missing; specify the cluster name used in the certificates
+etc/leasehold.toml:1: tls: missing; add a [tls] table with ca, cert and key, as printed by `leasehold certs issue`
+etc/leasehold.toml:3: frontend.store: no valid address; list at least one store node
+etc/leasehold.toml:4: frontend.listen_address: a socket bound to ::1 cannot receive multicast, which [[interface]] requires; remove either this key or the [[interface]] tables
 etc/leasehold.toml:5: frontend.listen_port: must be from 1 to 65535, not 70000
-etc/leasehold.toml:6: interface[1].link: is missing: name the link that clients on it belong to, or write `relays = true`
-etc/leasehold.toml:8: interface[2].link: is missing: name the link that clients on it belong to, or write `relays = true`
-etc/leasehold.toml:9: interface[2].name: `a name much too long` cannot be an interface: names have 1 to 15 bytes, without `/` and white space
-etc/leasehold.toml:10: interface[2].relays: must be `true` or `false`, not a whole number"
+etc/leasehold.toml:6: interface[1].link: missing; specify the link for clients on this interface, or set `relays = true`
+etc/leasehold.toml:8: interface[2].link: missing; specify the link for clients on this interface, or set `relays = true`
+etc/leasehold.toml:9: interface[2].name: `a name much too long` is not a valid interface name: expected 1 to 15 bytes, without `/` or whitespace
+etc/leasehold.toml:10: interface[2].relays: must be `true` or `false`, not an integer"
     );
 }
 
@@ -266,23 +266,23 @@ fn one_bracket_too_few_is_told_where_it_is_missing() {
     let link = "name = \"lan\"\nprefixes = [\"2001:db8:1::/64\"]\n";
     assert_eq!(
         errors(&format!("[link]\n{link}[[link]]\n{link}")),
-        "etc/leasehold.toml:1: [link] is for one alone, and line 4 has another: write [[link]] here too"
+        "etc/leasehold.toml:1: [link] conflicts with the array of tables on line 4; use [[link]] here too"
     );
     assert_eq!(
         errors(&format!("[[link]]\n{link}[link]\n{link}")),
-        "etc/leasehold.toml:4: [link] is for one alone, and there is one before: write [[link]] for each"
+        "etc/leasehold.toml:4: duplicate table [link]; use [[link]] for each entry"
     );
     assert_eq!(
         errors("[server]\nlegacy = true\n[server]\n"),
-        "etc/leasehold.toml:3: [server] is there already, in line 1: put what belongs to it together"
+        "etc/leasehold.toml:3: table [server] is already defined on line 1; merge the two tables"
     );
     assert_eq!(
         errors("[[link]]\nname = \"a\"\nname = \"b\"\n"),
-        "etc/leasehold.toml:3: is not TOML: the key `name` stands twice in one table: delete one of them"
+        "etc/leasehold.toml:3: invalid TOML: duplicate key `name`; remove one of the definitions"
     );
     assert_eq!(
         errors(&NETWORK.replace("[[relationship]]", "[relationship]")),
-        "etc/leasehold.toml:31: relationship: must be an array of tables: write [[relationship]], not a table"
+        "etc/leasehold.toml:31: relationship: must be an array of tables ([[relationship]]), not a table"
     );
 }
 
@@ -290,12 +290,12 @@ fn one_bracket_too_few_is_told_where_it_is_missing() {
 fn the_kind_of_a_file_is_told_by_its_keys() {
     assert_eq!(
         errors("[other]\n"),
-        "etc/leasehold.toml:1: is of no known kind: a store node's file has [store], a frontend's [frontend], an administrator's [admin], the network's [[link]]"
+        "etc/leasehold.toml:1: unknown file type: expected [store] or [frontend] (node file), [admin] (admin profile) or [[link]] (network file)"
     );
-    assert!(errors("[store]\n[frontend]\n").contains("mixes kinds"));
-    assert!(errors("[store\n").starts_with("etc/leasehold.toml:1: is not TOML: "));
+    assert!(errors("[store]\n[frontend]\n").contains("mixed file types"));
+    assert!(errors("[store\n").starts_with("etc/leasehold.toml:1: invalid TOML: "));
     let missing = AnyConfig::load(Path::new("no/such/file.toml")).unwrap_err().to_string();
-    assert!(missing.starts_with("no/such/file.toml: cannot be read: "), "{missing}");
+    assert!(missing.starts_with("no/such/file.toml: cannot read the file: "), "{missing}");
 }
 
 #[test]
@@ -416,14 +416,14 @@ buckets = "round-robin"
 "#;
     assert_eq!(
         errors(text),
-        "etc/leasehold.toml:4: link[1].prefixes: 2001:db8:1::1 has bits set past its length of 64: write the prefix with these bits zero
-etc/leasehold.toml:4: link[1].prefixes: must be an array of strings in quotes, not a whole number
-etc/leasehold.toml:8: pool[1].prefixes: stands beside `addresses`: a pool leases one of the two
-etc/leasehold.toml:10: pool[2].delegated_length: is missing: write the length of the prefixes to delegate, as 56
-etc/leasehold.toml:14: pool[2].valid_lifetime: `1500ms` is not a whole number of seconds, as DHCPv6 counts lifetimes
-etc/leasehold.toml:15: pool[2].range_size: must be a power of two; 128 is the next
-etc/leasehold.toml:16: relationship[1].primary: is missing: name the frontend that is the primary
-etc/leasehold.toml:19: relationship[1].buckets: `round-robin` is neither `hot-standby` nor `load-balancing`"
+        "etc/leasehold.toml:4: link[1].prefixes: 2001:db8:1::1 has bits set past its length of 64; set those bits to zero
+etc/leasehold.toml:4: link[1].prefixes: must be an array of quoted strings, not an integer
+etc/leasehold.toml:8: pool[1].prefixes: conflicts with `addresses`; use separate pools for addresses and prefixes
+etc/leasehold.toml:10: pool[2].delegated_length: missing; specify the length of the delegated prefixes, such as 56
+etc/leasehold.toml:14: pool[2].valid_lifetime: invalid lifetime `1500ms`: DHCPv6 does not support fractions of a second
+etc/leasehold.toml:15: pool[2].range_size: must be a power of two, such as 128
+etc/leasehold.toml:16: relationship[1].primary: missing; specify the name of the primary frontend
+etc/leasehold.toml:19: relationship[1].buckets: invalid value `round-robin`: expected `hot-standby` or `load-balancing`"
     );
 }
 
@@ -490,5 +490,5 @@ etc/leasehold.toml:13: auto.shards: must be 2, 4, 8 or 16"
         errors(&text)
     );
     let text = LEFT_TO_STORE.split("[auto]").next().unwrap().to_owned();
-    assert!(errors(&text).contains("or [auto] to leave them to the store"), "{}", errors(&text));
+    assert!(errors(&text).contains("or [auto] to create relationships automatically"), "{}", errors(&text));
 }

@@ -18,23 +18,23 @@ pub(super) fn explain(source: &Source, offset: usize) -> (usize, String) {
         let key = &rest[..end];
         return (
             offset,
-            format!("is not TOML: the key `{key}` stands twice in one table: delete one of them"),
+            format!("invalid TOML: duplicate key `{key}`; remove one of the definitions"),
         );
     };
     let first = first_heading(&source.text[..begin], name);
     match first {
         Some((at, false)) if is_array => {
             let line = source.line(begin);
-            (at, format!("[{name}] is for one alone, and line {line} has another: write [[{name}]] here too"))
+            (at, format!("[{name}] conflicts with the array of tables on line {line}; use [[{name}]] here too"))
         }
         _ if ARRAYS.contains(&name) => {
-            (begin, format!("[{name}] is for one alone, and there is one before: write [[{name}]] for each"))
+            (begin, format!("duplicate table [{name}]; use [[{name}]] for each entry"))
         }
         Some((at, _)) => {
             let line = source.line(at);
-            (begin, format!("[{name}] is there already, in line {line}: put what belongs to it together"))
+            (begin, format!("table [{name}] is already defined on line {line}; merge the two tables"))
         }
-        None => (begin, format!("is not TOML: `{name}` is there already, as something else")),
+        None => (begin, format!("invalid TOML: `{name}` is already defined in a different form")),
     }
 }
 

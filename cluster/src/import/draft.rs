@@ -47,7 +47,7 @@ impl Table {
     /// A pool that leases nothing, since only links with a pool are served. `place`: that of the link among all.
     pub(super) fn idle_pool(name: &str, link: &str, on_link: Prefix, place: usize) -> Self {
         let mut table = Self::new("[[pool]]");
-        table.comments = vec!["A link needs a pool to be served. Nobody gets a lease of it.".to_owned()];
+        table.comments = vec!["Placeholder pool that assigns no leases. A link is served only if it has a pool.".to_owned()];
         table.set("name", name);
         table.set("link", link);
         if values::is_link_local(on_link) {
@@ -131,7 +131,7 @@ pub(crate) fn lifetime(secs: u32) -> String {
 pub(super) fn write_bounds(preferred: &[u32], valid: &[u32], table: &mut Table) {
     let ends = |all: &[u32]| (all.iter().copied().min().unwrap_or(0), all.iter().copied().max().unwrap_or(0));
     let (preferred, valid) = (ends(preferred), ends(valid));
-    let why = vec!["The bounds leave room for the lifetimes of the classes.".to_owned()];
+    let why = vec!["These bounds are wide enough for the lifetimes that classes set.".to_owned()];
     table.set_with("preferred_min", lifetime(preferred.0.min(valid.0)), why);
     table.set("preferred_max", lifetime(preferred.1.min(valid.1)));
     table.set("valid_min", lifetime(valid.0));

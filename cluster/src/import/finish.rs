@@ -46,8 +46,8 @@ pub(super) fn relationship(
 
 pub(super) fn no_duid(server: &str, file: &str) -> String {
     format!(
-        "clients know {server} by its DUID, and their Renews get no answer from a server with another. Give it by \
-         --server-duid {file}"
+        "the server DUID differs from {server}'s, so Renew messages from existing clients will get no \
+         response; to keep the DUID, pass --server-duid {file}"
     )
 }
 
@@ -76,7 +76,7 @@ pub(super) fn texts(
         let number =
             error.field.strip_prefix("host[").and_then(|rest| rest.split_once(']')?.0.parse::<usize>().ok());
         if let Some(at) = number.and_then(|number| number.checked_sub(1)).filter(|at| *at < hosts.len()) {
-            refuse(at, format!("{}. The file has the host as a comment", error.message));
+            refuse(at, format!("{}; the reservation is commented out in the network file", error.message));
             hosts[at].is_struck = true;
         }
     }

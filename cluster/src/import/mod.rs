@@ -32,31 +32,35 @@ pub struct ImportCommand {
 
 #[derive(Subcommand, Debug)]
 enum Server {
-    /// Convert Kea's kea-dhcp6.conf.
+    /// Convert Kea's kea-dhcp6.conf to a network file.
     Kea(Arguments),
-    /// Convert ISC dhcpd's dhcpd6.conf.
+    /// Convert ISC dhcpd's dhcpd6.conf to a network file.
     Dhcpd(Arguments),
-    /// Bring the leases of Kea or ISC dhcpd into the store.
+    /// Import leases from Kea or ISC dhcpd into the store.
     Leases(leases::Arguments),
 }
 
 #[derive(Args, Debug)]
 struct Arguments {
-    /// The configuration of the old server.
+    /// Configuration file to convert.
     file: PathBuf,
-    /// The network file to write. It must not be there yet [default: standard output].
+    /// Network file to create; must not exist [default: standard output].
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// The one or two frontends that take the old server's place.
+    /// Names of the one or two frontends that replace the old server.
     #[arg(long, value_name = "NAME", value_delimiter = ',', default_value = "fe-a,fe-b", value_parser = FrontendId::new)]
     frontend: Vec<FrontendId>,
-    /// The old server's DUID, by which its clients know it; or the file that has it: kea-dhcp6-serverid, dhcpd6.leases.
+    /// DUID of the old server, or a file that contains it.
+    ///
+    /// Existing clients need the same server DUID to renew. The file is kea-dhcp6-serverid or dhcpd6.leases.
     #[arg(long, value_name = "DUID", value_parser = leases::server_duid)]
     server_duid: Option<Duid>,
-    /// Write the hosts into this CSV file, for `admin hosts import`, and with them those of Kea's databases.
+    /// Write host reservations to this CSV file instead of the network file.
+    ///
+    /// Includes reservations from Kea's host databases. Load the file with `admin hosts import`.
     #[arg(long, value_name = "FILE")]
     hosts: Option<PathBuf>,
-    /// List also the parameters that are taken as they are.
+    /// Also list the parameters that were converted without changes.
     #[arg(long)]
     all: bool,
 }
@@ -85,7 +89,7 @@ fn convert(arguments: &Arguments, import: fn(&Arguments) -> Result<Imported, Str
     if arguments.frontend.len() > 2 {
         return Err(Failure::new(
             ExitKind::Usage,
-            "name one or two frontends, and add others to the file later",
+            "--frontend accepts one or two names; add more frontends to the network file afterwards",
         ));
     }
     let Imported { text, hosts, report } =
@@ -93,7 +97,7 @@ fn convert(arguments: &Arguments, import: fn(&Arguments) -> Result<Imported, Str
     if let Some(there) = [&arguments.out, &arguments.hosts].into_iter().flatten().find(|path| path.exists()) {
         return Err(Failure::new(
             ExitKind::Other,
-            format!("{} is there already: name another file", there.display()),
+            format!("{} already exists; specify a different file", there.display()),
         ));
     }
     if let Some((path, hosts)) = arguments.hosts.as_ref().zip(hosts) {
@@ -108,7 +112,7 @@ fn convert(arguments: &Arguments, import: fn(&Arguments) -> Result<Imported, Str
     NetworkConfig::from_text(name, &text).map(drop).map_err(|errors: ConfigErrors| {
         Failure::new(
             ExitKind::Configuration,
-            format!("\nThe network file is written, and needs mending:\n{errors}"),
+            format!("\nThe network file was written, but it has errors that you must fix:\n{errors}"),
         )
     })
 }
@@ -116,6 +120,6 @@ fn convert(arguments: &Arguments, import: fn(&Arguments) -> Result<Imported, Str
 fn write_new(path: &Path, text: &str) -> Result<(), Failure> {
     let written = std::fs::File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
     written.map_err(|error| {
-        Failure::new(ExitKind::Other, format!("cannot write {}: {error}; name another file", path.display()))
+        Failure::new(ExitKind::Other, format!("cannot write {}: {error}; specify a different file", path.display()))
     })
 }

@@ -80,7 +80,7 @@ impl Report {
             };
             parts[part].push(harmless(&format!("{place}: {parameter}{why}").replace('\n', " ")));
         }
-        let titles = ["Taken", "Taken with a change", "Left out"];
+        let titles = ["Converted", "Converted with changes", "Not converted"];
         let mut text = String::new();
         for (title, lines) in
             titles.iter().zip(&parts).skip((!with_taken).into()).filter(|(_, lines)| !lines.is_empty())
@@ -89,6 +89,6 @@ impl Report {
         }
         text.extend(self.notes.iter().map(|note| format!("note: {note}\n")));
         let [taken, changed, left_out] = parts.map(|lines| lines.len());
-        format!("{text}{taken} parameters taken, {changed} taken with a change, {left_out} left out")
+        format!("{text}{taken} parameters converted, {changed} converted with changes, {left_out} not converted")
     }
 }

@@ -129,7 +129,7 @@ fn what_is_left_out_is_told_with_its_line_and_every_comment_stays() {
     assert!(
         report
             .text(false)
-            .contains("renew-timer: it is 0.333 of the preferred lifetime, which is about 999 s")
+            .contains("renew-timer: converted to 0.333 of the preferred lifetime (about 999 s)")
     );
     for comment in [
         "# The campus.\n",
@@ -161,17 +161,17 @@ fn the_file_may_come_from_any_editor_in_pieces_or_from_config_get() {
 #[test]
 fn a_file_that_cannot_be_read_is_refused_at_its_line() {
     for (text, words) in [
-        ("", ":1: the file ends too early"),
+        ("", ":1: unexpected end of file"),
         ("{ \"Dhcp4\": {} }", "kea-dhcp6"),
-        ("{ \"a\": 1\n \"b\": 2 }", ":2: `,` or `}`"),
-        ("{ \"a\": 1,\n\n \"a\": 2 }", ":3: `a` is there twice"),
+        ("{ \"a\": 1\n \"b\": 2 }", ":2: expected `,` or `}`"),
+        ("{ \"a\": 1,\n\n \"a\": 2 }", ":3: duplicate key `a`"),
         ("{ \"a\": “b” }", "straight double quotes"),
         ("{ \"a\": \"ä", "straight double quotes"),
-        ("{} }", "follows the last"),
-        ("/*/", "never closed"),
-        ("<?>", "write an include as"),
-        ("<?include \"kea.conf\"?>", "10 deep"),
-        ("\n<?include \"gone.json\"?>", ":2: gone.json: cannot be read"),
+        ("{} }", "text after the final"),
+        ("/*/", "unterminated comment"),
+        ("<?>", "invalid include"),
+        ("<?include \"kea.conf\"?>", "10 levels"),
+        ("\n<?include \"gone.json\"?>", ":2: gone.json: cannot read the file"),
         (&"[".repeat(100_000), "more than 64"),
     ] {
         let error = import_files(&[("kea.conf", text.as_bytes())]).err().unwrap();
@@ -224,7 +224,7 @@ fn a_host_keeps_what_its_subnet_gives_and_always_send_holds_for_inner_values() {
     assert_eq!((host.preferred_lifetime_secs, host.valid_lifetime_secs), (1500, 2400));
     assert_eq!(option(host.options.as_ref(), 23), format!("{:032x}", 2));
     assert!(host.options.iter().chain([global]).flat_map(|all| &all.options).all(|option| option.forced));
-    assert!(imported.report.text(false).contains("even if it is not in the classes of its subnet"));
+    assert!(imported.report.text(false).contains("even if the client is not in the subnet's classes"));
 }
 
 #[test]
@@ -246,7 +246,7 @@ fn a_reserved_prefix_has_its_subnets_lifetime_and_a_subnet_that_is_all_delegated
             { "subnet": "2001:db8:2::/64", "valid-lifetime": 2600, "reservations": [{ "duid": "00030001", "prefixes": ["2001:db8:e000::/56"] }] }] } }"#,
     );
     assert_eq!(fixed_secs(&network(&imported), 0), 2600);
-    assert!(imported.report.text(false).contains("subnet6[1].subnet: the link has it without"));
+    assert!(imported.report.text(false).contains("subnet6[1].subnet: delegated prefixes are excluded"));
 }
 
 #[test]
@@ -279,7 +279,7 @@ fn a_host_is_served_as_in_its_subnet_wherever_it_is_written() {
     let [by_hardware, _, without_fixed] = &network.to_wire().hosts[..] else { panic!("{}", imported.text) };
     assert_eq!((fixed_secs(&network, 0), fixed_secs(&network, 1)), (600, 600));
     assert_eq!((by_hardware.link_layer.len(), &without_fixed.options), (8, &None));
-    assert!(!imported.report.text(false).contains("knows no such"));
+    assert!(!imported.report.text(false).contains("unknown parameter"));
 }
 
 #[test]

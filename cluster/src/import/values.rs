@@ -38,14 +38,14 @@ pub(super) fn encode(types: &[&str], is_array: bool, data: &str) -> Result<(Vec<
         ["empty"] => return Ok((Vec::new(), !values.is_empty())),
         ["dnr"] => return resolver(&values).map(|octets| (octets, false)),
         _ if values.len() < types.len() => {
-            return Err(format!("its data lack a value of type {}", types[values.len()]));
+            return Err(format!("`data` is missing a value of type {}", types[values.len()]));
         }
         _ => {}
     }
     let again = types.last().filter(|_| is_array).into_iter().cycle();
     let each =
         types.iter().chain(again).zip(&values).map(|(kind, value)| {
-            one(kind, value).ok_or_else(|| format!("`{value}` is no value of type {kind}"))
+            one(kind, value).ok_or_else(|| format!("`{value}` is not a valid {kind} value"))
         });
     Ok((each.collect::<Result<Vec<_>, _>>()?.concat(), !is_array && values.len() > types.len()))
 }
@@ -97,7 +97,7 @@ pub(super) fn prefix(text: &str) -> Option<Prefix> {
 /// Kea's notation for an encrypted resolver (RFC 9463): priority, name, addresses, parameters.
 fn resolver(values: &[String]) -> Result<Vec<u8>, String> {
     let text = |text: &str| Value::Text(text.to_owned());
-    let whole = |text: &str| text.parse().map(Value::Integer).map_err(|_| format!("`{text}` is no number"));
+    let whole = |text: &str| text.parse().map(Value::Integer).map_err(|_| format!("`{text}` is not a number"));
     let parameter = |said: &str| {
         let (key, value) = said.split_once('=').unwrap_or((said, ""));
         let value = match key {
@@ -146,8 +146,8 @@ pub(super) fn our_type(types: &[&str], is_array: bool) -> Option<String> {
 }
 
 /// What the report says of a subnet in which delegated prefixes lie.
-pub(super) const DELEGATED: &str = "the link has it without the prefixes that are delegated. A relay whose link-address lies in these \
-    gets no answer until you write a `select` for it";
+pub(super) const DELEGATED: &str = "delegated prefixes are excluded from the link's prefixes; a relay whose link-address is in a delegated \
+     prefix gets no response until you add a `select` for it";
 
 /// The parts of a prefix around those that are delegated.
 pub(super) fn without(prefix: Prefix, delegated: &BTreeSet<Prefix>) -> Vec<Prefix> {
@@ -167,7 +167,8 @@ pub(super) fn without(prefix: Prefix, delegated: &BTreeSet<Prefix>) -> Vec<Prefi
 }
 
 /// What the report says of a subnet that [`is_link_local`].
-pub(super) const LINK_LOCAL: &str = "it has link-local addresses, which choose no link, so the link is written without it. For relays, write the link's prefix or a `select`";
+pub(super) const LINK_LOCAL: &str = "omitted from the link's prefixes because it includes link-local addresses, which cannot select a link; \
+     for relayed clients, add the link's prefix or a `select`";
 
 /// Whether a subnet has link-local addresses, as `fe80::/64` and `::/0` do.
 pub(super) fn is_link_local(subnet: Prefix) -> bool {

@@ -40,7 +40,7 @@ impl<W: Write, R: BufRead> Talk<'_, W, R> {
         }
         Err(Failure::new(
             ExitKind::Usage,
-            "\nNothing was written. `leasehold init --help` lists the options.",
+            "\nNo files were written. Run `leasehold init --help` to list the options.",
         ))
     }
 
@@ -59,7 +59,7 @@ impl<W: Write, R: BufRead> Talk<'_, W, R> {
                 Ok(all)
             } else {
                 let allowed: Vec<String> = counts.iter().map(ToString::to_string).collect();
-                Err(format!("that names {}: name {}", all.len(), allowed.join(" or ")))
+                Err(format!("wrong number of values: got {}, expected {}", all.len(), allowed.join(" or ")))
             }
         })
     }
@@ -84,18 +84,18 @@ pub(super) fn ask(
 ) -> Result<(), Failure> {
     let mut talk = Talk { out, input };
     if command.store.is_empty() && !command.start {
-        let question = "Machines for store nodes: three or five names, or none to run all on this one";
+        let question = "Store node hostnames (three or five, or none to run everything on this machine)";
         command.store = talk.ask_all(question, "none", &[0, 1, 3, 5], parse_host)?;
     }
     if command.frontend.is_empty() && !command.store.is_empty() {
         let first = command.store[..command.store.len().min(2)].join(" ");
         command.frontend =
-            talk.ask_all("Machines for frontends", &first, &(1..=26).collect::<Vec<_>>(), parse_host)?;
+            talk.ask_all("Frontend hostnames", &first, &(1..=26).collect::<Vec<_>>(), parse_host)?;
     }
     let here = interfaces();
     let name = |word: &str| {
         if word.contains('/') || word.parse::<Ipv6Addr>().is_ok() {
-            Err(format!("`{word}` is no interface: write its name, as eth0"))
+            Err(format!("`{word}` is not an interface name; enter a name such as eth0"))
         } else {
             Ok(word.to_owned())
         }
@@ -103,29 +103,29 @@ pub(super) fn ask(
     if command.interface.is_none() {
         let first = here.first().map_or("none", |(name, _)| name);
         command.interface = talk
-            .ask_all("The frontends' interface on the clients' link, or none", first, &[0, 1], name)?
+            .ask_all("Frontend interface on the client link, or none", first, &[0, 1], name)?
             .pop();
     }
     if command.relay_interface.is_none() {
         command.relay_interface =
-            talk.ask_all("Their interface on which relays are heard", "none", &[0, 1], name)?.pop();
+            talk.ask_all("Frontend interface for relayed messages", "none", &[0, 1], name)?.pop();
     }
     let own = here
         .iter()
         .find(|(name, _)| Some(name) == command.interface.as_ref())
         .map_or("", |(_, prefix)| prefix);
-    command.prefix = Some(talk.ask("The prefix of the clients' link", own, parse_prefix)?);
+    command.prefix = Some(talk.ask("IPv6 prefix of the client link", own, parse_prefix)?);
     if command.delegate.is_none() {
         let length = command.delegated_length.unwrap_or(56);
         let wide_enough = |word: &str| match parse_prefix(word)? {
             prefix if prefix.len_bits() > length => {
-                Err(format!("{prefix} is smaller than one /{length}: name a wider one"))
+                Err(format!("{prefix} is too small to contain a /{length}; enter a shorter prefix"))
             }
             prefix => Ok(prefix),
         };
         command.delegate = talk
             .ask_all(
-                &format!("A prefix out of which routers get a /{length} each"),
+                &format!("Prefix pool for delegation (one /{length} per router)"),
                 "none",
                 &[0, 1],
                 wide_enough,
@@ -134,7 +134,7 @@ pub(super) fn ask(
     }
     if command.dns.is_empty() {
         let address =
-            |word: &str| word.parse::<Ipv6Addr>().map_err(|_| format!("`{word}` is no IPv6 address"));
+            |word: &str| word.parse::<Ipv6Addr>().map_err(|_| format!("`{word}` is not an IPv6 address"));
         command.dns = talk.ask_all("DNS servers for clients", "none", &[], address)?;
     }
     if command.store.is_empty()
@@ -142,7 +142,7 @@ pub(super) fn ask(
         && !command.start
         && super::start::need_systemd().is_ok()
     {
-        command.start = output::ask("Start the services now, and answer clients?", talk.out, talk.input);
+        command.start = output::ask("Start the services and serve clients now?", talk.out, talk.input);
     }
     Ok(())
 }

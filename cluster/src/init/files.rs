@@ -84,7 +84,7 @@ fn write_checked(path: &Path, text: &str) -> Result<(), Failure> {
         let file = path.file_name().unwrap_or_default().display();
         Failure::new(
             ExitKind::Usage,
-            format!("Nothing was written, since {file} would have errors:\n{}", lines.join("\n")),
+            format!("no files were written because {file} would have errors:\n{}", lines.join("\n")),
         )
     })
 }
@@ -118,7 +118,8 @@ fn store(site: &Site, own: &Node, packaged: bool) -> String {
     });
     format!(
         "[store]\nname = \"{}\"\ncluster = \"{}\"\ndata = \"{data}\"\nlisten = \"{listen}:{STORE_PORT}\"\n{}\n\
-         # Who had which address: `leasehold admin history`. Without this table none is kept.\n[history]\nkeep = \"90d\"\n{}",
+         # Lease history, shown by `leasehold admin history`. Remove this table to disable it.\n\
+         [history]\nkeep = \"90d\"\n{}",
         own.name,
         site.cluster,
         nodes.collect::<String>(),
@@ -152,7 +153,7 @@ fn frontend(site: &Site, own: &Node, packaged: bool) -> String {
 }
 
 fn network(site: &Site) -> String {
-    let mut text = "# After each change: leasehold admin network apply FILE\n".to_owned();
+    let mut text = "# After editing this file, run: leasehold admin network apply FILE\n".to_owned();
     if !site.dns.is_empty() {
         text += &format!("\n[options]\ndns_servers = {}\n", list(site.dns.iter().map(ToString::to_string)));
     }

@@ -22,43 +22,48 @@ use site::Site;
 /// Arguments of `leasehold init`.
 #[derive(Args, Debug, Default)]
 #[command(
-    after_help = "Without --prefix, it asks at a terminal. Without --store and --frontend, all runs on this machine."
+    after_help = "Without --prefix, init prompts for the settings when run in a terminal. Without --store and \
+         --frontend, it sets up a single-machine site."
 )]
 pub struct InitCommand {
-    /// The prefix of the clients' link, as 2001:db8:1::/64. Their addresses come from it.
+    /// Prefix of the client link to assign addresses from, such as 2001:db8:1::/64.
     #[arg(long, value_parser = site::parse_prefix)]
     prefix: Option<Prefix>,
-    /// The frontends' interface on that link. Leave it out if clients come only through relays.
+    /// Frontend interface on the client link; omit if all clients are behind relays.
     #[arg(long, value_name = "NAME")]
     interface: Option<String>,
-    /// The frontends' interface on which relays are heard.
+    /// Frontend interface that receives relayed messages.
     #[arg(long, value_name = "NAME")]
     relay_interface: Option<String>,
-    /// A prefix out of which routers get prefixes of their own, as 2001:db8:f000::/36.
+    /// Prefix pool for delegation to routers, such as 2001:db8:f000::/36.
     #[arg(long, value_name = "PREFIX", value_parser = site::parse_prefix)]
     delegate: Option<Prefix>,
-    /// The length of these [default: 56].
+    /// Length of the delegated prefixes [default: 56].
     #[arg(long, value_name = "BITS", requires = "delegate")]
     delegated_length: Option<u8>,
     /// DNS servers for clients; may be repeated.
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
     dns: Vec<Ipv6Addr>,
-    /// The name or address of a machine for a store node; three or five times.
+    /// Hostname or address of a store node; specify three or five.
     #[arg(long, value_name = "HOST", value_delimiter = ',', value_parser = site::parse_host, requires = "frontend")]
     store: Vec<String>,
-    /// The name or address of a machine for a frontend; twice, or more often. It may have a store node, too.
+    /// Hostname or address of a frontend; specify two or more for failover.
+    ///
+    /// A frontend can share a machine with a store node.
     #[arg(long, value_name = "HOST", value_delimiter = ',', value_parser = site::parse_host, requires = "store")]
     frontend: Vec<String>,
-    /// The name of the cluster [default: site].
+    /// Cluster name [default: site].
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
-    /// The address on which metrics are served, without authentication; :: for all [default: ::1].
+    /// Listen address for metrics [default: ::1].
+    ///
+    /// Use :: to listen on all addresses. Metrics are served without authentication.
     #[arg(long, value_name = "ADDRESS")]
     metrics: Option<IpAddr>,
-    /// Where to write [default: /etc/leasehold].
+    /// Output directory [default: /etc/leasehold].
     #[arg(long)]
     dir: Option<PathBuf>,
-    /// For a site on this machine alone: start both services by systemd, and apply the network.
+    /// Start both services with systemd and apply the network file (single-machine sites only).
     #[arg(long, conflicts_with_all = ["store", "dir"])]
     start: bool,
 }
@@ -89,7 +94,8 @@ fn refuse_used(dir: &Path) -> Result<(), Failure> {
         Some(path) => Err(Failure::new(
             ExitKind::Other,
             format!(
-                "{} is there already, and nothing is overwritten. Edit the files of that site, or name another folder with --dir",
+                "{} already exists and will not be overwritten; edit the existing site's files, or choose \
+                 another directory with --dir",
                 path.display()
             ),
         )),
@@ -100,7 +106,7 @@ fn refuse_used(dir: &Path) -> Result<(), Failure> {
 /// Writes everything into a draft folder, and moves it into place once it is checked.
 fn write(site: &Site, dir: &Path) -> Result<(), Failure> {
     let failed = |error: std::io::Error| {
-        let remedy = "run this as root, or name another folder with --dir";
+        let remedy = "run as root, or choose another directory with --dir";
         Failure::new(ExitKind::Other, format!("cannot write to {}: {error}; {remedy}", dir.display()))
     };
     fs::create_dir_all(dir).map_err(failed)?;

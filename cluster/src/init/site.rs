@@ -39,7 +39,7 @@ pub(super) fn parse_prefix(text: &str) -> Result<Prefix, String> {
     let (address, length) = text.trim().split_once('/').unwrap_or_default();
     let prefix = address.parse::<Ipv6Addr>().ok().zip(length.parse().ok());
     let prefix = prefix.and_then(|(address, length)| Prefix::containing(address.to_bits(), length).ok());
-    prefix.ok_or_else(|| format!("`{text}` is no IPv6 prefix: write it as 2001:db8:1::/64"))
+    prefix.ok_or_else(|| format!("`{text}` is not an IPv6 prefix; use the form 2001:db8:1::/64"))
 }
 
 /// Reads the name or address of a machine. It also names a folder.
@@ -50,7 +50,7 @@ pub(super) fn parse_host(text: &str) -> Result<String, String> {
         Err(_) if host.starts_with(char::is_alphanumeric) && peer_address(&format!("{host}:1")).is_ok() => {
             Ok(host)
         }
-        Err(_) => Err(format!("`{text}` is no name or address of a machine: write it without a port")),
+        Err(_) => Err(format!("invalid host `{text}`: expected a hostname or IP address without a port")),
     }
 }
 
@@ -69,7 +69,7 @@ impl Node {
 
 fn nodes(hosts: &[String], option: &str, name: impl Fn(usize) -> String) -> Result<Vec<Node>, String> {
     if let Some((_, twice)) = hosts.iter().enumerate().find(|(at, host)| hosts[..*at].contains(host)) {
-        return Err(format!("{option} names {twice} twice: each needs a machine of its own"));
+        return Err(format!("{option} lists {twice} twice; each node needs a separate machine"));
     }
     Ok((0..hosts.len().max(1)).map(|at| Node { name: name(at), host: hosts.get(at).cloned() }).collect())
 }
@@ -77,16 +77,17 @@ fn nodes(hosts: &[String], option: &str, name: impl Fn(usize) -> String) -> Resu
 impl Site {
     pub(super) fn of(command: &InitCommand) -> Result<Self, String> {
         let prefix = command.prefix.ok_or(
-            "give the prefix of the clients' link, as --prefix 2001:db8:1::/64 --interface eth0; or run this at a terminal, where it asks",
+            "missing --prefix; specify the client link, for example --prefix 2001:db8:1::/64 --interface \
+             eth0, or run in a terminal to be prompted",
         )?;
         if ![0, 1, 3, 5].contains(&command.store.len()) {
             return Err(format!(
-                "{} store nodes are named: name three or five, or one for a trial",
+                "--store lists {} nodes; specify three or five, or one for testing",
                 command.store.len()
             ));
         }
         if command.frontend.len() > FRONTENDS_MAX {
-            return Err(format!("name at most {FRONTENDS_MAX} frontends, and add others later"));
+            return Err(format!("--frontend accepts at most {FRONTENDS_MAX} machines; you can add more frontends later"));
         }
         let letter = |at| ('a'..='z').nth(at).unwrap_or('z');
         Ok(Self {
@@ -123,12 +124,12 @@ impl Site {
             nodes.iter().map(name).collect::<Vec<_>>().join(", ")
         };
         format!(
-            "Wrote the site `{}` into {}:
-  store nodes   {}; they keep a history of 90 days
+            "Wrote the site `{}` to {}:
+  store nodes   {} (lease history is kept for 90 days)
   frontends     {}
-  network.toml  the link {}
+  network.toml  network file for link {}
   admin.toml    your profile for `leasehold admin`
-  authority/    signs certificates, which last a year: keep it secret, and keep a copy",
+  authority/    the CA; keep it secret and back it up (the certificates it issued expire in one year)",
             self.cluster,
             dir.display(),
             names(&self.stores),

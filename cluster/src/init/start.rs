@@ -27,7 +27,7 @@ pub(super) fn need_systemd() -> Result<(), Failure> {
     }
     Err(Failure::new(
         ExitKind::Usage,
-        "--start needs systemd and the package's units: leave it out, and start the nodes by hand",
+        "--start requires systemd and the unit files from the package; omit it and start the nodes manually",
     ))
 }
 
@@ -39,16 +39,16 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
         network.display()
     );
     let failed = |what: &str| {
-        let logs = format!("`journalctl -u {} -u {}` says why", UNITS[0], UNITS[1]);
-        let then = format!("Then go on with `{apply}`");
-        Failure::new(ExitKind::Other, format!("The files are written, but {what}: {logs}. {then}"))
+        let logs = format!("check `journalctl -u {} -u {}`", UNITS[0], UNITS[1]);
+        let then = format!("After fixing the problem, run `{apply}`");
+        Failure::new(ExitKind::Other, format!("the files were written, but {what}; {logs}. {then}"))
     };
     let run = |command: &mut Command, what| {
         if command.status().is_ok_and(|s| s.success()) { Ok(()) } else { Err(failed(what)) }
     };
     run(
         Command::new("systemctl").args(["enable", "--quiet", "--now"]).args(UNITS),
-        "the services did not start",
+        "the services failed to start",
     )?;
     let profile =
         AdminProfile::load(&dir.join("admin.toml")).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
@@ -69,21 +69,23 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
         }
         Err(failed(what))
     };
-    if wait_for("the store node does not answer", |status| status.incarnation > 0)?.network_version > 0 {
+    if wait_for("the store node is not responding", |status| status.incarnation > 0)?.network_version > 0 {
         return Err(Failure::new(
             ExitKind::Other,
             format!(
-                "The services run, on the data of an earlier site, which has a network already. To replace it: `{apply}`"
+                "the services are running, but the store still contains an earlier site's data and network \
+                 configuration; to replace that configuration, run `{apply}`"
             ),
         ));
     }
     let program = std::env::current_exe().unwrap_or_else(|_| "leasehold".into());
     run(
         Command::new(program).args(["admin", "network", "apply"]).arg(&network),
-        "the network was not applied",
+        "the network configuration could not be applied",
     )?;
-    wait_for("the frontend does not serve", |status| status.relationships.iter().all(|r| r.primary_live))?;
+    wait_for("the frontend did not come up", |status| status.relationships.iter().all(|r| r.primary_live))?;
     output::print(
-        "Both services run. `leasehold admin status` shows how they stand, `leasehold admin leases` who has what.",
+        "Both services are running. Check them with `leasehold admin status`, and list leases with \
+         `leasehold admin leases`.",
     )
 }

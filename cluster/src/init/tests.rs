@@ -42,7 +42,7 @@ fn each_machine_gets_files_without_a_warning_and_only_its_own_keys() {
     );
     let mode = |path: &str| fs::metadata(dir.path().join(path)).unwrap().permissions().mode() & 0o777;
     assert_eq!([mode("authority"), mode("machines"), mode("admin/key.pem")], [0o700, 0o700, 0o600]);
-    assert!(init(dir.path(), line).unwrap_err().message.contains("nothing is overwritten"));
+    assert!(init(dir.path(), line).unwrap_err().message.contains("will not be overwritten"));
 }
 
 #[test]
@@ -50,12 +50,12 @@ fn wrong_answers_leave_nothing_behind() {
     let dir = tempfile::tempdir().unwrap();
     for (line, words) in [
         ("--prefix 2001:db8::/64 --delegate 2001:db8::/32", "network.toml would have errors"),
-        ("--prefix 2001:db8::/64 --interface a/b", "cannot be an interface"),
+        ("--prefix 2001:db8::/64 --interface a/b", "not a valid interface name"),
         ("--prefix 2001:db8::/64 --cluster My\"Site", "cluster name"),
-        ("--prefix 2001:db8::/64 --store a,b --frontend a", "name three or five"),
-        ("--prefix 2001:db8::/64 --store a,b,A --frontend a", "names a twice"),
-        ("--prefix 2001:db8::/64 --store .. --frontend a", "no name or address"),
-        ("--prefix 10.0.0.0/8", "no IPv6 prefix"),
+        ("--prefix 2001:db8::/64 --store a,b --frontend a", "specify three or five"),
+        ("--prefix 2001:db8::/64 --store a,b,A --frontend a", "lists a twice"),
+        ("--prefix 2001:db8::/64 --store .. --frontend a", "invalid host"),
+        ("--prefix 10.0.0.0/8", "not an IPv6 prefix"),
     ] {
         let said = init(dir.path(), line).unwrap_err().message;
         assert!(said.contains(words), "{line}: {said}");
@@ -73,7 +73,7 @@ fn a_person_is_asked_again_after_a_slip() {
     assert_eq!((site.stores.len(), site.frontends.len(), site.dns.len()), (3, 2, 1));
     assert_eq!((site.interface.as_deref(), site.relay_interface), (Some("eth7"), None));
     let asked = String::from_utf8(asked).unwrap();
-    for words in ["/64` is no interface", "`2001:db8::` is no IPv6 prefix", "/60 is smaller than one /56"] {
+    for words in ["/64` is not an interface name", "`2001:db8::` is not an IPv6 prefix", "/60 is too small to contain a /56"] {
         assert!(asked.contains(words), "{asked}");
     }
     assert!(asking::ask(&mut InitCommand::default(), &mut Vec::new(), &mut &b"\n"[..]).is_err());

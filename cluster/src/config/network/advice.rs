@@ -29,7 +29,8 @@ pub(super) fn duid(table: &Table<'_>, at: usize, octets: &[u8]) {
 pub(crate) fn hardware_address(duid: &Duid) -> Option<String> {
     duid.looks_like_link_layer().then(|| {
         format!(
-            "`{duid}` looks like a hardware address, and clients are known by their DUIDs: `leasehold admin leases` shows them (that of a client without a clock is often 00:03:00:01:{duid})"
+            "`{duid}` looks like a hardware address, not a DUID; find the client's DUID with `leasehold \
+             admin leases` (a client without a clock often uses 00:03:00:01:{duid})"
         )
     })
 }
@@ -54,7 +55,8 @@ pub(super) fn relationships(network: &Network, places: &[Places], problems: &Pro
                 _ => continue,
             };
             let message = format!(
-                "has {has} on link `{}`, whose {lacks} are in another relationship: a router that asks for both gets one of them; list both pools in one relationship",
+                "the {has} of link `{}` are in this relationship but its {lacks} are in another, so a \
+                 router that requests both gets only one; list both pools in the same relationship",
                 link.name
             );
             let (at, path) = place.of_field("pools");
@@ -72,7 +74,8 @@ pub(super) fn routers(network: &Network, places: &[Places], problems: &Problems<
             let router = Prefix::address(prefix.bits() | 1);
             if prefix.len_bits() < 127 && pool.geometry.slot_of(router).is_some() {
                 let message = format!(
-                    "begins with {router}, which is the router on most links, and would be leased to one of the first clients: leave out what has its address by hand"
+                    "includes {router}, which is usually the router's address and would be assigned to one \
+                     of the first clients; exclude manually configured addresses from the pool"
                 );
                 let (at, path) = place.of_field("addresses");
                 problems.warn(at, path, message);
@@ -96,7 +99,8 @@ pub(super) fn order(network: &Network, places: &[Places], problems: &Problems<'_
             |other: &&Pool| other.classes.is_empty() && alike(pool, other) && order(other) < order(pool);
         if let Some(open) = network.pools.iter().find(is_before) {
             let message = format!(
-                "are served from pool `{}` first, which is open to all and stands before this one in `pools` of their relationship: this pool is used when that is full",
+                "this pool is used only when pool `{}` is exhausted, because that pool accepts all clients \
+                 and is listed earlier in the relationship's `pools`",
                 open.name
             );
             let (at, path) = place.of_field("classes");
@@ -111,7 +115,8 @@ pub(super) fn classes_without_tests(network: &Network, places: &[Places], proble
     for (class, place) in network.classes.iter().zip(places) {
         if !class.has_test() && !named.contains(&class.name) {
             let (at, path) = place.of_field("name");
-            problems.warn(at, path, "has no test, so only hosts that list it in `classes` are members: for other clients add one, as vendor_class");
+            problems.warn(at, path, "the class has no test, so it matches only host reservations that list it in `classes`; to \
+                 match other clients, add a test such as `vendor_class`");
         }
     }
 }
@@ -121,7 +126,8 @@ pub(super) fn unserved_links(network: &Network, places: &[Places], problems: &Pr
     for (link, place) in network.links.iter().zip(places) {
         if !network.pools.iter().any(|pool| pool.link == link.id) {
             let message = format!(
-                "`{}` has no [[pool]]: its clients get no answer, neither leases nor options; for options alone, a small pool is enough",
+                "`{}` has no [[pool]], so its clients get no response; add a small pool even if they only \
+                 need options",
                 link.name
             );
             let (at, path) = place.of_field("name");
@@ -136,10 +142,10 @@ pub(super) fn lengths(network: &Network, places: &[Places], problems: &Problems<
         let length = pool.geometry.length_bits();
         let message = if pool.geometry.last_slot() == 0 {
             format!(
-                "is as long as the pool's own prefix: one client gets the whole /{length}, and no other gets any"
+                "equals the length of the pool's prefix, so a single client gets the whole /{length}"
             )
         } else if length > 64 {
-            format!("is {length}: hosts make addresses of their own in a /64, and in nothing longer")
+            format!("a /{length} is too small for address autoconfiguration (SLAAC), which requires a /64")
         } else {
             continue;
         };
@@ -162,7 +168,8 @@ pub(super) fn ranges(
         if ranges < RANGES_MIN && pool.geometry.last_slot() >= RANGES_MIN {
             let (at, path) = place.of_field("range_size");
             let message = format!(
-                "cuts the pool into {ranges} of the parts that frontends hold: if one fails, its partner may have none; leave `range_size` out"
+                "divides the pool into too few ranges ({ranges}), so if a frontend fails its partner may \
+                 have none; omit `range_size` to use the default"
             );
             problems.warn(at, path, message);
         }
@@ -188,9 +195,10 @@ pub(super) fn unused_lifetimes(
             let of_pool = POOL.iter().find(|of_pool| of_pool.name.replace("_lifetime", "") == key.name);
             let (Some(value), Some(of_pool)) = (key.get(&mut lifetimes), of_pool) else { continue };
             if !pools.is_empty() && pools.iter_mut().all(|pool| of_pool.get(pool) != Some(value)) {
-                let from = if link.is_some() { "" } else { " or from its link" };
+                let from = if link.is_some() { "" } else { " or its link" };
                 let message = format!(
-                    "is taken by no pool, since each has another `{}` of its own{from}: change it there, or delete it there",
+                    "has no effect because every pool has a different `{}`, set on the pool{from}; change \
+                     or remove those settings",
                     of_pool.name
                 );
                 let (at, path) = place.of_field(&format!("lifetimes.{}", key.name));
@@ -209,7 +217,8 @@ pub(super) fn excluded_parts(network: &Network, places: &[Places], problems: &Pr
         let Some((_, place)) = prefixes.peek().copied() else { continue };
         if prefixes.all(|(pool, _)| pool.exclude.is_some()) {
             let message = format!(
-                "stands in every prefix pool of link `{}`: a router that does not ask for option 67 gets no prefix there; add a pool without it for such routers",
+                "set on every prefix pool of link `{}`, so routers that do not request option 67 get no \
+                 prefix; add a pool without `exclude_length` for them",
                 link.name
             );
             let (at, path) = place.of_field("exclude_length");
@@ -234,7 +243,7 @@ impl Checked<NetworkConfig> {
             if let Some(Located { value, at }) = name.filter(|name| !seen.contains(&name.value)) {
                 let meant =
                     did_you_mean(&value, seen.iter().map(String::as_str).filter(|name| !is_in_use(name)));
-                let message = format!("no frontend `{value}` has been seen yet{meant}");
+                let message = format!("no frontend named `{value}` has connected yet{meant}");
                 table.warning(at, key, message);
             }
         };

@@ -59,18 +59,18 @@ fn address_text(octets: &[u8]) -> String {
 impl NetworkReader {
     pub(super) fn read_class(&mut self, mut table: Table<'_>) {
         let mut places = Places::of(&table);
-        let name = self.name(&mut table, "name", "name the class");
+        let name = self.name(&mut table, "name", "specify a name for the class");
         let has_test = table.has("architecture") || TESTS.iter().any(|test| table.has(test.key));
         for key in TESTS.iter().map(|test| test.key).chain(["architecture"]) {
             if table.is_empty_list(key) {
-                table.problem(table.place(key), key, "has no value, which no client has: leave it out");
+                table.problem(table.place(key), key, "an empty list matches no client; add a value or omit the key");
             }
         }
         let mut class = v1::Class { name, tests: read_tests(&mut table), ..v1::Class::default() };
         // A test that could not be read counts, so that the class is not also reported as having none.
         self.incomplete |= has_test && class.tests.is_empty();
         let written = |text: &str| match text.trim() {
-            "" => Err("is empty: leave it out".to_owned()),
+            "" => Err("must not be empty; specify a value or omit the key".to_owned()),
             text => Ok(text.to_owned()),
         };
         class.test = table.parsed("test", written).map(|test| test.value).unwrap_or_default();

@@ -18,7 +18,7 @@ use crate::output::harmless;
 /// first one that fits counts, so their order means something.
 const ITEMS: [(&str, &str, bool); 7] = [
     ("zone", "zone", false),
-    ("option", "definition of option", false),
+    ("option", "option definition", false),
     ("class", "class", true),
     ("host", "host", false),
     ("link", "link", true),
@@ -57,7 +57,7 @@ pub(crate) fn differences(old: &Network, new: &Network) -> Vec<String> {
         let subject = format!("{section}: ");
         match (old.get(section), new.get(section)) {
             (None, Some(_)) if section == "auto" => lines.push("auto: new".to_owned()),
-            (Some(_), None) if section == "auto" => lines.push("auto: taken out".to_owned()),
+            (Some(_), None) if section == "auto" => lines.push("auto: removed".to_owned()),
             (old, new) => tables(&subject, table(old), table(new), &mut lines),
         }
     }
@@ -70,7 +70,7 @@ pub(crate) fn differences(old: &Network, new: &Network) -> Vec<String> {
         let names: BTreeSet<&String> = new.iter().map(|(name, _)| name).collect();
         let extent = |item: &Table| if key == "pool" { extent_of_pool(item) } else { String::new() };
         for (name, item) in old.iter().filter(|(name, _)| !names.contains(name)) {
-            lines.push(format!("{kind} {name}: taken out{}", extent(item)));
+            lines.push(format!("{kind} {name}: removed{}", extent(item)));
         }
         for (name, item) in &new {
             match by_name.get(name) {
@@ -81,7 +81,7 @@ pub(crate) fn differences(old: &Network, new: &Network) -> Vec<String> {
         let before = old.iter().map(|(name, _)| name).filter(|name| names.contains(name));
         let after = new.iter().map(|(name, _)| name).filter(|name| by_name.contains_key(name));
         if is_ordered && !before.eq(after) {
-            lines.push(format!("{kind}: they stand in another order, and the first one that fits counts"));
+            lines.push(format!("{kind}: order changed (the first match takes precedence)"));
         }
     }
     lines.iter().map(|line| harmless(line)).collect()
@@ -191,9 +191,9 @@ fn change(old: Option<&Value>, new: Option<&Value>) -> String {
     let (before, after): (BTreeSet<&String>, BTreeSet<&String>) =
         (old.iter().collect(), new.iter().collect());
     let added = new.iter().filter(|item| !before.contains(item)).map(|item| format!("{item} added"));
-    let gone = old.iter().filter(|item| !after.contains(item)).map(|item| format!("{item} taken out"));
+    let gone = old.iter().filter(|item| !after.contains(item)).map(|item| format!("{item} removed"));
     let parts: Vec<String> = added.chain(gone).collect();
-    if parts.is_empty() { format!(": now {}", new.join(", ")) } else { format!(": {}", parts.join(", ")) }
+    if parts.is_empty() { format!(": changed to {}", new.join(", ")) } else { format!(": {}", parts.join(", ")) }
 }
 
 /// A value for people: texts without quotes, all else as in a file.

@@ -35,7 +35,7 @@ pub(super) fn read_names(table: Option<Table<'_>>, places: &mut Places) -> Optio
         let found = UPDATES.iter().find(|(word, _)| *word == text);
         found
             .map(|(_, update)| *update)
-            .ok_or_else(|| format!("`{text}` is none of never, as-asked, both and always"))
+            .ok_or_else(|| format!("invalid value `{text}`: expected never, as-asked, both or always"))
     });
     let update = update.map(|update| update.value).unwrap_or_default().into();
     let forbidden =
@@ -83,7 +83,7 @@ impl NamesText {
 impl NetworkReader {
     pub(super) fn read_zone(&mut self, mut table: Table<'_>) {
         self.zones.push(Places::of(&table));
-        let name = table.required("name", "name the zone, or write the prefix of a reverse zone", zone_name);
+        let name = table.required("name", "specify the zone name, or a prefix for a reverse zone", zone_name);
         self.incomplete |= name.is_none();
         let servers = table.list("servers", server).into_iter().map(|server| server.value).collect();
         let key = table.string("key").map(|key| key.value).unwrap_or_default();
@@ -102,7 +102,7 @@ fn zone_name(text: &str) -> Result<String, String> {
     }
     let prefix = parse_prefix(text)?;
     if !prefix.len_bits().is_multiple_of(4) {
-        return Err(format!("{prefix} is no zone: its length must be a multiple of 4"));
+        return Err(format!("invalid reverse zone {prefix}: the prefix length must be a multiple of 4"));
     }
     Ok(reverse_name(prefix.bits(), prefix.len_bits() / 4))
 }

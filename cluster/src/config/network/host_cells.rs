@@ -65,12 +65,13 @@ impl HostNotation {
             "options" => host.options = self.options(text)?,
             _ => {
                 let test = TESTS.iter().find(|test| test.key == key);
-                let (test, octets) = test.zip(known_by(host, key)).ok_or("is no key of a host")?;
+                let (test, octets) = test.zip(known_by(host, key)).ok_or("unknown host reservation key")?;
                 *octets = (test.parse)(text)?;
                 // Spreadsheets take some addresses for numbers, and drop their leading zeros.
                 if key == "link_layer" && !text.contains('/') && octets.len() != 2 + 6 {
                     return Err(format!(
-                        "`{text}` does not have the 6 octets of an Ethernet address: correct it, or write TYPE/ADDRESS"
+                        "`{text}` is not a 6-byte Ethernet address; correct it, or use TYPE/ADDRESS for \
+                         other hardware types"
                     ));
                 }
             }
@@ -96,7 +97,7 @@ impl HostNotation {
         problems.finish(options).map_err(|errors| {
             let each = errors.0.iter().map(|error| match error.field.strip_prefix("options.") {
                 Some(name) => format!("{name}: {}", error.message),
-                None => format!("{}: write as dns_servers = [\"2001:db8::53\"]", error.message),
+                None => format!("{}; use the form dns_servers = [\"2001:db8::53\"]", error.message),
             });
             each.collect::<Vec<_>>().join("; ")
         })
@@ -108,7 +109,7 @@ fn seconds(text: &str) -> Result<u32, String> {
     match parse_digits(text.strip_suffix(".0").unwrap_or(text))
         .map_or_else(|| parse_lifetime(&text.to_lowercase()).map(Lifetime::to_wire), Ok)?
     {
-        0 => Err("must be above 0; leave it out for the default".to_owned()),
+        0 => Err("must be greater than 0; omit it to use the default".to_owned()),
         secs => Ok(secs),
     }
 }

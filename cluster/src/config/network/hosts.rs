@@ -27,7 +27,7 @@ pub(super) fn parse_fixed_address(text: &str) -> Result<v1::Prefix, String> {
     let bare = text.strip_suffix("/128").unwrap_or(text);
     if bare.contains('/') {
         return Err(format!(
-            "`{text}` has a length: write an address without one, and a delegated prefix under `prefixes`"
+            "`{text}` has a prefix length; remove the length, or use `prefixes` for a delegated prefix"
         ));
     }
     Ok(Prefix::address(parse_ipv6(bare)?).into())
@@ -37,7 +37,7 @@ pub(super) fn parse_fixed_address(text: &str) -> Result<v1::Prefix, String> {
 pub(super) fn parse_fixed_prefix(text: &str) -> Result<v1::Prefix, String> {
     match parse_prefix(text)? {
         prefix if prefix.is_address() => {
-            Err(format!("`{text}` is a single address: write it under `addresses`"))
+            Err(format!("`{text}` is a single address; move it to `addresses`"))
         }
         prefix => Ok(prefix.into()),
     }
@@ -47,7 +47,7 @@ impl NetworkReader {
     pub(super) fn read_host(&mut self, mut table: Table<'_>) {
         let mut places = Places::of(&table);
         let mut host =
-            v1::Host { name: self.name(&mut table, "name", "name the host"), ..Default::default() };
+            v1::Host { name: self.name(&mut table, "name", "specify a name for the host reservation"), ..Default::default() };
         host.link = table.string("link").map(|link| link.value).unwrap_or_default();
         for test in TESTS {
             if let Some(octets) = known_by(&mut host, test.key)

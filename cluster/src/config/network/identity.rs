@@ -25,7 +25,7 @@ pub(super) fn colons(octets: &[u8]) -> String {
 
 /// Reads `52:54:00:12:34:56`, or `TYPE/…` if it is not Ethernet. Returns the type in 2 octets, then the address.
 pub(super) fn parse_link_layer(text: &str) -> Result<Vec<u8>, String> {
-    let fail = || format!("`{text}` is not a link-layer address: write 52:54:00:12:34:56, or TYPE/ADDRESS");
+    let fail = || format!("`{text}` is not a link-layer address; use the form 52:54:00:12:34:56 or TYPE/ADDRESS");
     let (hardware, address) = match text.split_once('/') {
         Some((hardware, address)) => (parse_digits::<u16>(hardware).ok_or_else(fail)?, address),
         None => (ETHERNET, text),
@@ -46,7 +46,7 @@ pub(super) fn link_layer_text(octets: &[u8]) -> String {
 
 /// Reads `ENTERPRISE:ITEM`. The item is text, or hexadecimal after `0x`. Returns the number in 4 octets, then the item.
 pub(super) fn parse_enterprise(text: &str) -> Result<Vec<u8>, String> {
-    let fail = || format!("`{text}` has no enterprise number in front: write NUMBER:TEXT or NUMBER:0x0102");
+    let fail = || format!("`{text}` does not start with an enterprise number; use the form NUMBER:TEXT or NUMBER:0x0102");
     let (number, item) = text.split_once(':').ok_or_else(fail)?;
     let mut octets = parse_digits::<u32>(number).ok_or_else(fail)?.to_be_bytes().to_vec();
     octets.extend(parse_hex_or_text(item)?);
@@ -67,17 +67,17 @@ pub(super) fn server_duid(table: &mut Table<'_>) -> Vec<u8> {
     if !table.is_table("server_duid") {
         let parsed = table.parsed("server_duid", |text| match text {
             "uuid" => Ok(Vec::new()),
-            text => parse_duid(text).map_err(|error| format!("{error}, \"uuid\", or a table")),
+            text => parse_duid(text).map_err(|error| format!("{error} (\"uuid\" or a table is also accepted)")),
         });
         return parsed.map(|duid| duid.value).unwrap_or_default();
     }
     let Some(mut parts) = table.table("server_duid") else { return Vec::new() };
-    let kind = parts.required("type", "write \"llt\", \"ll\", \"en\" or \"uuid\"", |text| match text {
+    let kind = parts.required("type", "specify \"llt\", \"ll\", \"en\" or \"uuid\"", |text| match text {
         "llt" => Ok(1),
         "en" => Ok(2),
         "ll" => Ok(3),
         "uuid" => Ok(4),
-        _ => Err(format!("`{text}` is no type of DUID: write llt, ll, en or uuid")),
+        _ => Err(format!("invalid DUID type `{text}`: expected llt, ll, en or uuid")),
     });
     let content = kind.and_then(|kind| duid_of(kind.value, &mut parts));
     parts.done();
@@ -89,12 +89,12 @@ fn duid_of(kind: u16, parts: &mut Table<'_>) -> Option<Vec<u8>> {
     match kind {
         1 | 3 => {
             let address = parts
-                .required("link_layer", "write the address, as 52:54:00:12:34:56", parse_link_layer)?
+                .required("link_layer", "specify the link-layer address, such as 52:54:00:12:34:56", parse_link_layer)?
                 .value;
             octets.extend(&address[..2]);
             if kind == 1 {
                 let Some(time) = parts.number("time", 0, u32::MAX.into()) else {
-                    parts.missing("time", "write the seconds from the year 2000 on, at which it was made");
+                    parts.missing("time", "specify when the DUID was generated, in seconds since 2000-01-01");
                     return None;
                 };
                 octets.extend(u32::try_from(time.value).unwrap_or(u32::MAX).to_be_bytes());
@@ -103,23 +103,23 @@ fn duid_of(kind: u16, parts: &mut Table<'_>) -> Option<Vec<u8>> {
         }
         2 => {
             let Some(enterprise) = parts.number("enterprise", 0, u32::MAX.into()) else {
-                parts.missing("enterprise", "write the enterprise number");
+                parts.missing("enterprise", "specify the enterprise number");
                 return None;
             };
             octets.extend(u32::try_from(enterprise.value).unwrap_or(u32::MAX).to_be_bytes());
             octets.extend(
                 parts
-                    .required("identifier", "write what the enterprise numbers it by", parse_hex_or_text)?
+                    .required("identifier", "specify the vendor-assigned identifier", parse_hex_or_text)?
                     .value,
             );
         }
-        _ => octets.extend(parts.required("uuid", "write the UUID", parse_uuid)?.value),
+        _ => octets.extend(parts.required("uuid", "specify the UUID", parse_uuid)?.value),
     }
     Some(octets)
 }
 
 fn parse_uuid(text: &str) -> Result<Vec<u8>, String> {
-    let fail = || format!("`{text}` is not a UUID: write 8-4-4-4-12 hexadecimal digits");
+    let fail = || format!("invalid UUID `{text}`: expected 8-4-4-4-12 hexadecimal digits");
     if text.split('-').map(str::len).ne([8, 4, 4, 4, 12]) {
         return Err(fail());
     }

@@ -58,19 +58,19 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
         Notation::PowerOfTwo => {
             let Located { value, at } = table.number(key, 1, 1 << 32)?;
             if !value.is_power_of_two() {
-                let message = format!("must be a power of two; {} is the next", value.next_power_of_two());
+                let message = format!("must be a power of two, such as {}", value.next_power_of_two());
                 table.problem(at, key, message);
                 return None;
             }
             value.trailing_zeros().into()
         }
         Notation::Limit => table.number_or(key, "unlimited", 1, u64::from(u32::MAX) - 1)?.value.unwrap_or(0),
-        Notation::Part => table.thousandths(key, "a part of the preferred lifetime, as 0.5", 1)?.value.into(),
-        Notation::Share(of) => table.thousandths(key, &format!("a part of {of}"), 0)?.value.into(),
+        Notation::Part => table.thousandths(key, "a fraction of the preferred lifetime, such as 0.5", 1)?.value.into(),
+        Notation::Share(of) => table.thousandths(key, &format!("a fraction of {of}"), 0)?.value.into(),
         Notation::Word(words) => {
             let parse = |text: &str| {
                 let word = words.iter().zip(1..).find(|(word, _)| **word == text);
-                let fail = || format!("`{text}` is neither `{}` nor `{}`", words[0], words[1]);
+                let fail = || format!("invalid value `{text}`: expected `{}` or `{}`", words[0], words[1]);
                 word.map(|(_, stored)| stored).ok_or_else(fail)
             };
             table.parsed(key, parse)?.value
@@ -88,14 +88,14 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
                     positive(text)?;
                 }
                 let secs = parse_lifetime(text)?.finite_secs();
-                secs.ok_or_else(|| "must end: write a span of time".to_owned())
+                secs.ok_or_else(|| "must be a finite duration".to_owned())
             };
             table.parsed(key, parse)?.value.into()
         }
         Notation::Millis(min) => {
             let parse = |text: &str| {
                 let span = if min > 0 { positive(text) } else { parse_span(text) }?;
-                let fail = |_| format!("`{text}` is too long here: write less than 49d");
+                let fail = |_| format!("duration `{text}` is too long; use less than 49d");
                 u32::try_from(span.as_millis()).map_err(fail)
             };
             table.parsed(key, parse)?.value.into()
@@ -105,8 +105,8 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
                 if text == "unlimited" {
                     return Ok(u64::MAX);
                 }
-                let span = positive(text).map_err(|error| format!("{error}, or \"unlimited\""))?;
-                let fail = |_| format!("`{text}` is too long: write \"unlimited\"");
+                let span = positive(text).map_err(|error| format!("{error} (\"unlimited\" is also accepted)"))?;
+                let fail = |_| format!("duration `{text}` is too long; use \"unlimited\"");
                 u64::try_from(span.as_millis()).map_err(fail)
             };
             table.parsed(key, parse)?.value
@@ -114,7 +114,7 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
     })
 }
 
-const ZERO: &str = "must be above 0; leave it out for the default";
+const ZERO: &str = "must be greater than 0; omit it to use the default";
 
 fn positive(text: &str) -> Result<Duration, String> {
     let span = parse_span(text)?;

@@ -18,7 +18,7 @@ impl NetworkReader {
         if !table.has("select") {
             places.set("select", table.place("interface_id"));
         }
-        let name = self.name(&mut table, "name", "name the link");
+        let name = self.name(&mut table, "name", "specify a name for the link");
         let prefixes = table.list("prefixes", parse_prefix);
         let prefixes = prefixes.into_iter().map(|prefix| prefix.value.into()).collect();
         let mut link = v1::Link { name, prefixes, ..v1::Link::default() };
@@ -44,7 +44,7 @@ impl NetworkReader {
 fn selector(mut table: Table<'_>) -> Option<v1::LinkSelector> {
     let mut selector = v1::LinkSelector::default();
     if !TESTS.iter().any(|test| said(&mut selector, test.field).is_some() && table.has(test.key)) {
-        table.missing("relay", "write one of relay, relay_id, interface_id, remote_id and subscriber_id");
+        table.missing("relay", "specify at least one of relay, relay_id, interface_id, remote_id and subscriber_id");
     }
     for test in TESTS {
         if let Some(octets) = said(&mut selector, test.field) {

@@ -168,12 +168,12 @@ impl NetworkReader {
             self.read_auto(table);
         }
         if self.links.is_empty() && !has_link {
-            root.missing("link", "a network has at least one: write [[link]]");
+            root.missing("link", "add at least one [[link]]");
         }
         if self.relationships.is_empty() && self.auto.is_none() && !has_relationship {
             root.missing(
                 "relationship",
-                "a network has at least one: write [[relationship]], or [auto] to leave them to the store",
+                "add at least one [[relationship]], or [auto] to create relationships automatically",
             );
         }
         root.done();
@@ -272,7 +272,7 @@ impl NetworkReader {
 /// Refuses an empty list of who is allowed: it looks like "nobody", but would mean "everybody".
 fn refuse_empty(table: &Table<'_>, key: &str) {
     if table.is_empty_list(key) {
-        table.problem(table.place(key), key, "is empty: leave it out for all");
+        table.problem(table.place(key), key, "must not be empty; omit the key to allow all");
     }
 }
 

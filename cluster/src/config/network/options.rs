@@ -16,12 +16,12 @@ impl NetworkReader {
         let mut whole = true;
         for mut table in tables {
             let places = Places::of(&table);
-            let name = table.required("name", "name the option", |text| Ok(text.to_owned()));
+            let name = table.required("name", "specify a name for the option", |text| Ok(text.to_owned()));
             if !table.has("code") {
-                table.missing("code", "write its number");
+                table.missing("code", "specify the option code");
             }
             let code = table.number("code", 0, u16::MAX.into());
-            let ty = table.required("type", "write what its data looks like, as \"string\"", |text| {
+            let ty = table.required("type", "specify the data type, such as \"string\"", |text| {
                 Ok(text.to_owned())
             });
             let enterprise = table.number("enterprise", 0, u32::MAX.into()).map(|n| narrow(n.value));
@@ -66,7 +66,7 @@ impl NetworkReader {
         for force in forced.iter().filter(|_| whole) {
             if !names.iter().any(|name| is_named(name, &force.value)) {
                 let meant = did_you_mean(&force.value, names.iter().map(String::as_str));
-                let message = format!("`{}` has no value here, where it is to be forced{meant}", force.value);
+                let message = format!("cannot force `{}` because it is not set in this table{meant}", force.value);
                 table.problem(force.at, "force", message);
             }
         }
@@ -143,7 +143,7 @@ fn value_of(value: &DeValue<'_>) -> Result<Value, ValueError> {
         DeValue::String(text) => Value::Text(text.clone().into_owned()),
         DeValue::Boolean(flag) => Value::Bool(*flag),
         DeValue::Integer(number) => {
-            let fail = || format!("{} is not a whole number from 0 on", number.as_str());
+            let fail = || format!("{} is not an unsigned integer", number.as_str());
             Value::Integer(whole_number(value).ok_or_else(fail)?)
         }
         DeValue::Array(values) => {
@@ -164,7 +164,7 @@ fn value_of(value: &DeValue<'_>) -> Result<Value, ValueError> {
             Value::Table(entries.iter().map(entry).collect::<Result<_, ValueError>>()?)
         }
         DeValue::Float(_) | DeValue::Datetime(_) => {
-            return Err(format!("no option has {} in its value", type_name(value)).into());
+            return Err(format!("an option value cannot contain {}", type_name(value)).into());
         }
     })
 }

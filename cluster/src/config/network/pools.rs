@@ -12,8 +12,8 @@ use crate::config::document::{Located, Table};
 impl NetworkReader {
     pub(super) fn read_pool(&mut self, mut table: Table<'_>) {
         let mut places = Places::of(&table);
-        let name = self.name(&mut table, "name", "name the pool");
-        let link = self.name(&mut table, "link", "name the link that the pool serves");
+        let name = self.name(&mut table, "name", "specify a name for the pool");
+        let link = self.name(&mut table, "link", "specify the link that the pool serves");
         let (kind, bounds, length_bits) = self.read_bounds(&mut table);
         let mut wire = v1::Pool { name, link, kind: kind.into(), length_bits, ..v1::Pool::default() };
         if let Some(bounds) = bounds {
@@ -40,17 +40,17 @@ impl NetworkReader {
         let at = addresses.as_ref().or(prefixes.as_ref()).map_or(table.at, |bounds| bounds.at);
         match (has_addresses, has_prefixes) {
             (true, true) => {
-                table.problem(at, "prefixes", "stands beside `addresses`: a pool leases one of the two")
+                table.problem(at, "prefixes", "conflicts with `addresses`; use separate pools for addresses and prefixes")
             }
             (false, false) => table.missing(
                 "addresses",
-                "write addresses = \"PREFIX\" or \"FIRST-LAST\", or prefixes and delegated_length",
+                "set `addresses` to \"PREFIX\" or \"FIRST-LAST\", or set `prefixes` and `delegated_length`",
             ),
             (true, false) if has_length => {
-                table.problem(length_at, "delegated_length", "is for pools of `prefixes` only: leave it out");
+                table.problem(length_at, "delegated_length", "applies only to pools with `prefixes`; remove it");
             }
             (false, true) if !has_length => {
-                table.missing("delegated_length", "write the length of the prefixes to delegate, as 56");
+                table.missing("delegated_length", "specify the length of the delegated prefixes, such as 56");
             }
             (true, false) => {
                 self.incomplete |= addresses.is_none();
@@ -76,7 +76,7 @@ impl NetworkReader {
         if let Addresses::Prefix(prefix) = from.value
             && u32::from(prefix.len_bits()) > length
         {
-            let message = format!("{prefix} is smaller than one delegated prefix of length {length}");
+            let message = format!("{prefix} is too small to contain a delegated /{length}");
             table.problem(from.at, "prefixes", message);
             self.incomplete = true;
             return None;
@@ -95,7 +95,7 @@ fn exclude(table: &mut Table<'_>) -> Option<v1::PrefixExclude> {
             subnet: subnet.map_or(0, |subnet| subnet.value),
         }),
         (None, Some(subnet)) => {
-            table.problem(subnet.at, "exclude_subnet", "means nothing without `exclude_length`");
+            table.problem(subnet.at, "exclude_subnet", "requires `exclude_length`");
             None
         }
         (None, None) => None,

@@ -13,8 +13,8 @@ impl NetworkReader {
     pub(super) fn read_relationship(&mut self, mut table: Table<'_>) {
         self.relationships.push(Places::of(&table));
         let mut wire = v1::Relationship {
-            name: self.name(&mut table, "name", "name the relationship"),
-            primary: self.name(&mut table, "primary", "name the frontend that is the primary"),
+            name: self.name(&mut table, "name", "specify a name for the relationship"),
+            primary: self.name(&mut table, "primary", "specify the name of the primary frontend"),
             secondary: table.string("secondary").map(|s| s.value).unwrap_or_default(),
             server_duid: server_duid(&mut table),
             pools: names(&mut table, "pools"),

@@ -90,7 +90,7 @@ pub(crate) fn schema() -> Value {
         options["properties"][entry.name] = json!({ "description": description });
     }
     schema["$schema"] = "https://json-schema.org/draft/2020-12/schema".into();
-    schema["title"] = "The network file of Leasehold".into();
+    schema["title"] = "Leasehold network file".into();
     schema["$defs"] = json!({ "options": options });
     schema
 }

@@ -36,7 +36,7 @@ pub(super) fn parse_addresses(text: &str) -> Result<Addresses, String> {
     match text.split_once('-') {
         Some((first, last)) => Ok(Addresses::Span(parse_ipv6(first.trim())?, parse_ipv6(last.trim())?)),
         None if text.contains('/') => parse_prefix(text).map(Addresses::Prefix),
-        None => Err(format!("`{text}` is neither a prefix (ADDRESS/LENGTH) nor a span (FIRST-LAST)")),
+        None => Err(format!("invalid value `{text}`: expected ADDRESS/LENGTH or FIRST-LAST")),
     }
 }
 
@@ -61,17 +61,17 @@ pub(super) fn parse_ipv6(text: &str) -> Result<u128, String> {
 /// Reads `ADDRESS/LENGTH`.
 pub(super) fn parse_prefix(text: &str) -> Result<Prefix, String> {
     let (address, _) =
-        text.split_once('/').ok_or_else(|| format!("`{text}` has no length: write ADDRESS/LENGTH"))?;
+        text.split_once('/').ok_or_else(|| format!("`{text}` has no prefix length; use the form ADDRESS/LENGTH"))?;
     text.parse::<Prefix>().map_err(|error| {
         let host_bits = address.parse::<Ipv6Addr>().is_ok() && error.contains("bits set past");
-        if host_bits { format!("{error}: write the prefix with these bits zero") } else { error }
+        if host_bits { format!("{error}; set those bits to zero") } else { error }
     })
 }
 
 /// Reads octets, at least one: hexadecimal digits after `0x`, or text.
 pub(super) fn parse_hex_or_text(text: &str) -> Result<Vec<u8>, String> {
     match octets_of(text)? {
-        octets if octets.is_empty() => Err("is empty: leave it out".to_owned()),
+        octets if octets.is_empty() => Err("must not be empty; specify a value or omit the key".to_owned()),
         octets => Ok(octets),
     }
 }
@@ -100,7 +100,7 @@ mod tests {
             assert_eq!(addresses_text(first, last, unit_bits), text);
         }
         assert!(parse_addresses("2001:db8::1").is_err());
-        assert!(parse_addresses("2001:db8::1/64").unwrap_err().contains("these bits zero"));
+        assert!(parse_addresses("2001:db8::1/64").unwrap_err().contains("those bits to zero"));
     }
 
     #[test]

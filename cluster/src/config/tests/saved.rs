@@ -54,7 +54,7 @@ fn files_mean_the_same_however_they_were_saved() {
 #[test]
 fn what_cannot_be_read_names_its_cause() {
     let network = |from: &str, to: &str| NETWORK.replacen(from, to, 1).into_bytes();
-    let code_page = "is not UTF-8: column 11 has the octet 0xfc, which is `ü` if the file was saved in Windows-1252, and something else in other code pages: save the file as UTF-8";
+    let code_page = "invalid UTF-8: byte 0xfc in column 11 (`ü` if the encoding is Windows-1252); save the file as UTF-8";
     let in_value =
         [b"[admin]\nstore = [\"b\xfcro:7001\"]\n" as &[u8], b"[tls]\nca=\"a\"\ncert=\"b\"\nkey=\"c\"\n"]
             .concat();
@@ -66,30 +66,30 @@ fn what_cannot_be_read_names_its_cause() {
     for (octets, cause) in [
         (
             network("name = \"lan\"", "name = “lan”"),
-            "7: is not TOML: column 8 has “ (U+201C), a typographic quote: write \"",
+            "7: invalid TOML: column 8 contains “ (U+201C), a typographic quote; replace it with \"",
         ),
         (
             network("name = \"lan\"", "name\u{a0}= \"lan\""),
-            "7: is not TOML: column 5 has a no-break space (U+00A0): write an ordinary space, or none",
+            "7: invalid TOML: column 5 contains a no-break space (U+00A0); delete it or replace it with an ordinary space",
         ),
         (
             network("link = \"lan\"", "link = \"ｌａｎ\""),
-            "17: pool[1].link: there is no link `ｌａｎ` (it has ｌ (U+FF4C), a full-width character: write l)",
+            "17: pool[1].link: there is no link `ｌａｎ` (the value contains ｌ (U+FF4C), a full-width character; replace it with l)",
         ),
-        (network("link = \"lan\"", "link = \"lan\u{200b}\""), "an invisible character (U+200B): delete it"),
+        (network("link = \"lan\"", "link = \"lan\u{200b}\""), "an invisible character (U+200B); delete it"),
         (
             network("link = \"lan\"", "link = \"Lan\""),
             "17: pool[1].link: there is no link `Lan`: did you mean `lan`?",
         ),
-        (format!("```toml\n{NETWORK}```\n").into_bytes(), "1: is the mark around an example"),
-        (b"\xef\xbb\xbf\r\n".to_vec(), "1: is empty"),
+        (format!("```toml\n{NETWORK}```\n").into_bytes(), "1: unexpected Markdown code fence"),
+        (b"\xef\xbb\xbf\r\n".to_vec(), "1: the file is empty"),
         (
             network("delegated_length = 56", "delegated_length = \"56\""),
-            "pool[2].delegated_length: must be a whole number, not a string: write 56 without quotes",
+            "pool[2].delegated_length: must be an integer, not a string; write 56 without quotes",
         ),
-        (b"\xff\xfe\0\0[\0\0\0".to_vec(), "is in UTF-32: save it as UTF-8"),
-        (b"[admin]\nstore = \"\0\"\n".to_vec(), "is not a text file: line 2 has a zero octet"),
-        (b"\x1f\x8b\x08\0\0\0\0\0\0\x03".to_vec(), "is not a text file: line 1 has a zero octet"),
+        (b"\xff\xfe\0\0[\0\0\0".to_vec(), "UTF-32 is not supported; save the file as UTF-8"),
+        (b"[admin]\nstore = \"\0\"\n".to_vec(), "not a text file: line 2 contains a NUL byte"),
+        (b"\x1f\x8b\x08\0\0\0\0\0\0\x03".to_vec(), "not a text file: line 1 contains a NUL byte"),
     ] {
         let said = read(&octets).unwrap_err();
         assert!(said.contains(cause), "{said}\ninstead of\n{cause}");
@@ -99,5 +99,5 @@ fn what_cannot_be_read_names_its_cause() {
 #[test]
 fn files_without_end_are_not_read_to_it() {
     let said = AnyConfig::load(Path::new("/dev/zero")).unwrap_err().to_string();
-    assert_eq!(said, "/dev/zero: is no configuration: it is longer than 64 MiB");
+    assert_eq!(said, "/dev/zero: the file exceeds the 64 MiB limit for configuration files");
 }

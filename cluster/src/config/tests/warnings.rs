@@ -29,16 +29,16 @@ fn a_network_is_told_what_it_hardly_means() {
     let folder = tempfile::tempdir().unwrap();
     let two = "[[relationship]]\nname = \"r1\"\nprimary = \"fe-a\"\npools = [\"a\"]\n\
                [[relationship]]\nname = \"r2\"\nprimary = \"fe-b\"\npools = [\"p\"]\n";
-    let both = "a router that asks for both gets one of them; list both pools in one relationship";
+    let both = "a router that requests both gets only one; list both pools in the same relationship";
     assert_eq!(
         warnings(folder.path(), &network(two)).lines().collect::<Vec<_>>(),
         [
-            "file.toml:3: warning: host[1].duid: `52:54:00:12:34:56` looks like a hardware address, and clients are known by their DUIDs: `leasehold admin leases` shows them (that of a client without a clock is often 00:03:00:01:52:54:00:12:34:56)",
+            "file.toml:3: warning: host[1].duid: `52:54:00:12:34:56` looks like a hardware address, not a DUID; find the client's DUID with `leasehold admin leases` (a client without a clock often uses 00:03:00:01:52:54:00:12:34:56)",
             &format!(
-                "file.toml:19: warning: relationship[1].pools: has addresses on link `lan`, whose prefixes are in another relationship: {both}"
+                "file.toml:19: warning: relationship[1].pools: the addresses of link `lan` are in this relationship but its prefixes are in another, so {both}"
             ),
             &format!(
-                "file.toml:23: warning: relationship[2].pools: has prefixes on link `lan`, whose addresses are in another relationship: {both}"
+                "file.toml:23: warning: relationship[2].pools: the prefixes of link `lan` are in this relationship but its addresses are in another, so {both}"
             ),
         ]
     );
@@ -57,7 +57,7 @@ fn pd_08_a_link_where_every_prefix_pool_excludes_a_part_is_told() {
     let told = told.lines().nth(1).unwrap_or_default();
     assert!(
         told.starts_with(
-            "file.toml:16: warning: pool[2].exclude_length: stands in every prefix pool of link `lan`: "
+            "file.toml:16: warning: pool[2].exclude_length: set on every prefix pool of link `lan`, "
         ),
         "{told}"
     );
@@ -75,7 +75,7 @@ fn a_pool_that_begins_with_the_router_is_told() {
         let pool = format!("addresses = \"{addresses}\"\nallocator = \"{allocator}\"\n");
         let old = network(one).lines().find(|line| line.starts_with("addresses")).unwrap().to_owned() + "\n";
         let told = warnings(folder.path(), &network(one).replace(&old, &pool));
-        told.lines().filter(|line| line.contains("which is the router on most links")).count()
+        told.lines().filter(|line| line.contains("which is usually the router's address")).count()
     };
     assert_eq!(count("in-order", "2001:db8::/64"), 1);
     assert_eq!(count("in-order", "2001:db8::100-2001:db8::1ff"), 0);
@@ -94,9 +94,9 @@ fn duids_lengths_and_servers_that_can_be_of_no_use_are_told() {
     assert_eq!(told("lan", "lan"), "");
     assert!(told("12:34:56", "12:34").contains("host[1].duid: `00:03:00:01:52:54:00:12:34` has 9 octets"));
     assert!(
-        told("length = 56", "length = 40").contains("pool[2].delegated_length: is as long as the pool's own")
+        told("length = 56", "length = 40").contains("pool[2].delegated_length: equals the length of the pool")
     );
-    assert!(told("length = 56", "length = 72").contains("pool[2].delegated_length: is 72: hosts make"));
+    assert!(told("length = 56", "length = 72").contains("pool[2].delegated_length: a /72 is too small"));
     let dns = "[options]\ndns_servers = [\"2001:db8::53\", \"::1\"]\n[[host]]";
     assert!(told("[[host]]", dns).contains("options.dns_servers: has ::1, where no client finds a server"));
 }
@@ -115,12 +115,12 @@ fn sec_05_a_frontend_is_told_where_clients_can_play_relay_and_who_can_pass_as_ot
     let [open, relays] = told[..] else { panic!("{told:?}") };
     assert!(
         open.starts_with(
-            "file.toml:1: warning: insecure_loopback: lets every user of this machine pass as any"
+            "file.toml:1: warning: insecure_loopback: any user of this machine can impersonate"
         ),
         "{open}"
     );
     assert!(
-        relays.starts_with("file.toml:9: warning: interface[1].relays: is true where clients are served too, so every host on eth0 can play relay"),
+        relays.starts_with("file.toml:9: warning: interface[1].relays: eth0 also serves clients directly, so any host on it can pose as a relay"),
         "{relays}"
     );
     let apart =
@@ -145,7 +145,7 @@ fn a_secret_for_the_history_that_is_missing_or_short_is_told() {
 fn a_store_address_that_is_listed_twice_is_told() {
     let folder = tempfile::tempdir().unwrap();
     let admin = "insecure_loopback = true\n[admin]\nstore = [\"127.0.0.1:7001\",\n\"[::1]:7001\", \"127.0.0.1:7001\"]\n";
-    let twice = "admin.store: `127.0.0.1:7001` is listed twice: is another node meant?";
+    let twice = "admin.store: `127.0.0.1:7001` is listed twice; did you mean a different node?";
     assert_eq!(warnings(folder.path(), admin), format!("file.toml:4: warning: {twice}"));
     let frontend = admin.replace("[admin]", "[frontend]\nname = \"fe-a\"\ncluster = \"home\"");
     assert!(warnings(folder.path(), &frontend).contains("frontend.store: `127.0.0.1:7001` is listed twice"));
@@ -166,8 +166,8 @@ fn frontends_that_nobody_has_seen_are_named_once_some_have_been() {
     };
     assert_eq!(
         unseen(&["fe-a", "fe-b"]),
-        "f:19: warning: relationship[1].secondary: no frontend `fe.b` has been seen yet: did you mean `fe-b`?
-f:23: warning: auto.frontends: no frontend `router` has been seen yet"
+        "f:19: warning: relationship[1].secondary: no frontend named `fe.b` has connected yet: did you mean `fe-b`?
+f:23: warning: auto.frontends: no frontend named `router` has connected yet"
     );
     assert_eq!(unseen(&[]), "", "none was started yet");
 }
@@ -185,15 +185,15 @@ fn a_node_is_told_of_its_certificates_and_of_an_even_number_of_nodes() {
     let tls = "[tls]\nca = \"ca.pem\"\ncert = \"store-s1.pem\"\nkey = \"store-s1.key\"\ncrl = \"crl.pem\"\n";
     assert_eq!(
         warnings(folder.path(), &store(2, tls)),
-        "file.toml:6: warning: store.node: lists 2 nodes, of which 2 must live: no more may fail than of 1; use three or five
-file.toml:13: warning: tls.ca: ca.pem is not there, on this machine
-file.toml:14: warning: tls.cert: store-s1.pem is not there, on this machine
-file.toml:15: warning: tls.key: store-s1.key is not there, on this machine
-file.toml:16: warning: tls.crl: crl.pem is not there, on this machine"
+        "file.toml:6: warning: store.node: a cluster of 2 nodes has a quorum of 2, so it tolerates no more failures than a cluster of 1; use three or five nodes
+file.toml:13: warning: tls.ca: ca.pem does not exist on this machine
+file.toml:14: warning: tls.cert: store-s1.pem does not exist on this machine
+file.toml:15: warning: tls.key: store-s1.key does not exist on this machine
+file.toml:16: warning: tls.crl: crl.pem does not exist on this machine"
     );
     assert!(
         warnings(folder.path(), &store(1, tls))
-            .starts_with("file.toml:6: warning: store.node: lists one node: ")
+            .starts_with("file.toml:6: warning: store.node: only one node is listed: ")
     );
     let authority = CertificateAuthority::create(folder.path(), "home").unwrap();
     for (name, days) in [("s1", 365), ("s2", 3)] {
@@ -201,12 +201,12 @@ file.toml:16: warning: tls.crl: crl.pem is not there, on this machine"
     }
     assert_eq!(warnings(folder.path(), &store(3, tls)), "");
     let without = warnings(folder.path(), &store(3, &tls.replace("crl = \"crl.pem\"\n", "")));
-    assert!(without.starts_with("file.toml:15: warning: tls.crl: is not given: "), "{without}");
+    assert!(without.starts_with("file.toml:15: warning: tls.crl: not set, "), "{without}");
     let others = warnings(folder.path(), &store(3, &tls.replace("store-s1", "store-s2")));
     let lines: Vec<&str> = others.lines().collect();
-    assert!(lines[0].contains("is the certificate of leasehold://home/store/s2, and this is the file of leasehold://home/store/s1"), "{others}");
+    assert!(lines[0].contains("was issued to leasehold://home/store/s2, but this file configures leasehold://home/store/s1"), "{others}");
     // A moment later it is two days.
-    assert!(lines[1].contains("tls.cert: expires in ") && lines[1].contains(" days: renew it"), "{others}");
+    assert!(lines[1].contains("tls.cert: expires in ") && lines[1].contains(" days; renew it"), "{others}");
     let mixed = warnings(folder.path(), &store(3, &tls.replace("s1.key", "s2.key")));
     assert!(mixed.contains("does not belong to certificate"), "{mixed}");
     for (wrong, at) in [("crl = \"crl.pem\"", "tls.crl: "), ("key = \"store-s1.key\"", "tls.key: ")] {
@@ -217,15 +217,15 @@ file.toml:16: warning: tls.crl: crl.pem is not there, on this machine"
     }
     let nowhere = store(3, tls).replace("data = \"d\"", "data = \"~/d\"").replace("\"s2:", "\"0.0.0.0:");
     let said = warnings(folder.path(), &nowhere);
-    assert!(said.contains("store.data: has a folder named `~`"), "{said}");
-    assert!(said.contains("store.node: s2 at 0.0.0.0:7547 cannot be reached"), "{said}");
+    assert!(said.contains("store.data: `~` is not expanded"), "{said}");
+    assert!(said.contains("store.node: s2 is unreachable at the wildcard address 0.0.0.0:7547"), "{said}");
     let admin = format!("[admin]\nstore = [\"s1:7547\"]\n{tls}");
     let said = warnings(folder.path(), &admin);
-    assert!(said.contains("the store answers administrators, operators and viewers alone"), "{said}");
+    assert!(said.contains("the admin, operator or viewer role is required"), "{said}");
     authority.revoke(&folder.path().join("store-s1.pem")).unwrap();
     let revoked = warnings(folder.path(), &store(3, tls));
     assert!(
-        revoked.contains("tls.cert: is refused by every node") && revoked.contains("revoked"),
+        revoked.contains("tls.cert: every node will reject this certificate") && revoked.contains("revoked"),
         "{revoked}"
     );
 }
@@ -236,7 +236,7 @@ fn a_link_that_nobody_serves_is_told() {
     let one = "[[relationship]]\nname = \"r1\"\nprimary = \"fe-a\"\npools = [\"a\", \"p\"]\n";
     let told = warnings(folder.path(), &network(&format!("{one}[[link]]\nname = \"guests\"\n")));
     let told = told.lines().nth(1).unwrap_or_default();
-    assert!(told.contains("link[2].name: `guests` has no [[pool]]: its clients get no answer"), "{told}");
+    assert!(told.contains("link[2].name: `guests` has no [[pool]], so its clients get no response"), "{told}");
 }
 
 /// `network show` prints the size of the ranges, and who edits that keeps it.
@@ -250,6 +250,6 @@ fn a_small_pool_of_few_ranges_is_told() {
         );
         warnings(folder.path(), &text)
     };
-    assert!(said("range_size = 4096\n").contains("range_size: cuts the pool into 1 of the parts"));
-    assert!(!said("").contains("cuts the pool"));
+    assert!(said("range_size = 4096\n").contains("range_size: divides the pool into too few ranges (1)"));
+    assert!(!said("").contains("divides the pool"));
 }

@@ -51,7 +51,8 @@ impl Members {
 
 fn note_known(test: &Statement) {
     if test.words().iter().any(|word| word == "known") {
-        test.change("`known` holds for hosts. In dhcpd it never does in this place");
+        test.change("`known` matches clients with a host reservation, whereas in dhcpd it is always false in this \
+             context");
     }
 }
 
@@ -75,14 +76,15 @@ impl<'s> Conversion<'s> {
         for class in root.inside().iter().filter(|statement| statement.is("class")) {
             let theirs = class.joined(1);
             if self.class_of.contains_key(&theirs) {
-                class.leave_out("it is declared above, and dhcpd joins the two: make one block of them");
+                class.leave_out("the class is already declared above; dhcpd merges such declarations, so combine them \
+                     into one block");
                 continue;
             }
             let name = self.class_names.give(&theirs);
             if name == theirs {
                 class.take()
             } else {
-                class.change(format!("it is called {name}"))
+                class.change(format!("renamed to {name}"))
             }
             let subclasses = subclasses.remove(&theirs).unwrap_or_default();
             let (mut condition, mut value, mut is_whole) = (None, None, true);
@@ -94,14 +96,15 @@ impl<'s> Conversion<'s> {
                     .unwrap_or_default();
                 let translate = if is_test { expression::test } else { expression::value };
                 let text = translate(tokens, &self.definitions)
-                    .map_or_else(|why| statement.refuse(format!("{why}. So the class has no members")), Some);
+                    .map_or_else(|why| statement.refuse(format!("{why}; as a result, the class has no members")), Some);
                 is_whole &= text.is_some();
                 note_known(statement);
                 statement.take();
                 match text {
                     Some(value) if statement.is("spawn") => {
                         statement
-                            .change("no subclasses are spawned, and all who have this value are members");
+                            .change("subclasses are not spawned; every client that has this value is a member \
+                                 of the class");
                         condition =
                             Some(condition.map_or(format!("{value} != ''"), |test| {
                                 format!("({test}) and {value} != ''")
@@ -187,13 +190,13 @@ impl<'s> Conversion<'s> {
             let is_v4 =
                 |pair: &[String]| ["option", "exists"].contains(&pair[0].as_str()) && !pair[1].contains('.');
             if !is_negated && words.windows(2).any(is_v4) {
-                branch.leave_out("it tests an option of DHCPv4, and so never holds");
+                branch.leave_out("tests a DHCPv4 option, so it never matches");
                 continue;
             }
             let before =
                 passed.take().filter(|tests| tests.iter().map(String::len).sum::<usize>() < TEST_LEN_MAX);
             let (Some(mut before), Some(own)) = (
-                before.or_else(|| branch.refuse("a branch before it is left out")),
+                before.or_else(|| branch.refuse("an earlier branch was not converted")),
                 own.map_or_else(|why| branch.refuse(why), Some),
             ) else {
                 continue;
@@ -204,7 +207,7 @@ impl<'s> Conversion<'s> {
                 .replace(" and (member('ALL'))", "");
             let name = self.class_names.give(&format!("if-line-{}", branch.line));
             branch
-                .change(format!("it is the class {name}, whose options go before those of links and pools"));
+                .change(format!("converted to class {name}, whose options override link and pool options"));
             if within.is_none() {
                 note_known(branch);
             }
@@ -233,7 +236,7 @@ impl<'s> Conversion<'s> {
                 _ => None,
             };
             let test = test.or_else(|| {
-                statement.refuse("it names no declared class, and no kind of client that is known here")
+                statement.refuse("refers to an undeclared class or an unsupported client type")
             });
             statement.take();
             if statement.is("allow") { &mut allowed } else { &mut denied }.push(test?);

@@ -23,7 +23,7 @@ struct Reader<'t> {
 /// Translates a test.
 pub(super) fn test(tokens: &[Token], definitions: &Definitions) -> Result<String, String> {
     let test = whole(tokens, definitions, Reader::test)?;
-    Expression::parse(&test, &[]).map(|_| test.clone()).map_err(|error| format!("as `{test}`: {error}"))
+    Expression::parse(&test, &[]).map(|_| test.clone()).map_err(|error| format!("the converted expression `{test}` is invalid: {error}"))
 }
 
 /// Translates a value.
@@ -52,8 +52,8 @@ pub(super) fn literal(octets: &[u8]) -> String {
 
 impl Reader<'_> {
     fn unknown(&self) -> String {
-        self.rest.first().map_or("the expression ends too early".to_owned(), |token| {
-            format!("`{token}` has no counterpart in expressions here")
+        self.rest.first().map_or("unexpected end of expression".to_owned(), |token| {
+            format!("`{token}` is not supported in expressions")
         })
     }
 
@@ -87,7 +87,7 @@ impl Reader<'_> {
         let text = if self.depth > DEPTH_MAX { None } else { Some(read(self)?) };
         self.depth -= 1;
         text.filter(|text| text.len() <= VALUE_LEN_MAX)
-            .ok_or_else(|| "the expression is too deep or too long".to_owned())
+            .ok_or_else(|| "the expression is too long or too deeply nested".to_owned())
     }
 
     fn test(&mut self) -> Result<String, String> {
@@ -95,7 +95,8 @@ impl Reader<'_> {
         while let Some(next) = ["and", "or"].into_iter().find(|word| self.eat(word)) {
             if joint.replace(next).is_some_and(|joint| joint != next) {
                 return Err(
-                    "it mixes `and` with `or`, of which neither binds more in dhcpd: add parentheses"
+                    "the expression mixes `and` with `or`, which have equal precedence in dhcpd; add \
+                     parentheses"
                         .to_owned(),
                 );
             }

@@ -28,10 +28,10 @@ impl<'s> Conversion<'s> {
         });
         let Some((_, (key, value))) = known_by.next() else {
             return block
-                .leave_out("it has no `hardware`, and no `host-identifier` of a kind that is known here");
+                .leave_out("missing `hardware` or a supported `host-identifier`");
         };
         known_by.for_each(|(other, _)| {
-            other.leave_out(format!("the host is known by its {key} alone: write a second host for this"))
+            other.leave_out(format!("the reservation matches on {key} only; add a second reservation for this identifier"))
         });
         block.take();
         let fixed = |key| {
@@ -45,7 +45,8 @@ impl<'s> Conversion<'s> {
             let only = self.links.keys().next().filter(|_| self.links.len() == 1).map(String::as_str);
             link.or(only).into_iter().for_each(|link| table.set("link", link));
         } else if addresses.is_empty() && link.is_some() {
-            block.change("on other links it does not get the options of the subnet in which it is declared");
+            block.change("on other links, this host does not receive the options of the subnet in which it is \
+                 declared");
         }
         let subnet = self.subnet_of(addresses.first(), prefixes.first(), around);
         let has_fixed = !addresses.is_empty() || !prefixes.is_empty();
@@ -66,7 +67,7 @@ impl<'s> Conversion<'s> {
         table.set("addresses", addresses);
         table.set("prefixes", prefixes);
         if let Some(name) = said("ddns-hostname").find(|name| matches!(name.tokens[1..], [Token::Text(_)])) {
-            name.change("the host is told this name, and DNS updates need `update` in [names]");
+            name.change("the name is sent to the client; to enable DNS updates, set `update` in [names]");
             table.set("hostname", name.joined(1));
         }
         let mut scope = around.without_lifetimes().of(block, &self.definitions);
@@ -75,12 +76,13 @@ impl<'s> Conversion<'s> {
         if has_own || has_fixed && of_pools.clone().any(|other| *other != inherited) {
             scope.valid = scope.valid.or(around.valid).or(Some((around.lifetimes()[1], block)));
             if !has_own && !self.of_classes.is_empty() {
-                block.change("its fixed leases have the lifetimes of its subnet, whatever its classes say");
+                block.change("fixed leases use the subnet's lifetimes, even if a class sets different ones");
             }
         }
         let own = scope.write_own_lifetimes(around, &mut table);
         if own.is_some_and(|own| has_own && !has_all_fixed && of_pools.any(|of_pool| *of_pool != own)) {
-            block.change("its lifetimes hold only for its fixed leases. For leases of pools, put it into a class that has them");
+            block.change("the lifetimes apply only to fixed leases; for pool leases, add the host to a class that \
+                 sets them");
         }
         self.with_vendors.push((block, scope.vendors()));
         scope.write_options(&self.definitions, &mut table);
@@ -134,20 +136,21 @@ impl<'s> Conversion<'s> {
             ["hardware", "ethernet", _] => {
                 return Ok((
                     "link_layer",
-                    colons(&statement.tokens[2].octets().ok_or("it is no hardware address")?),
+                    colons(&statement.tokens[2].octets().ok_or("invalid hardware address")?),
                 ));
             }
             [_, "option", name, _, ..] => (name, 3, false),
             [_, "v6relopt", level, name, _, ..] => (name, 4, level != "0"),
-            _ => return Err("it is not understood".to_owned()),
+            _ => return Err("unsupported syntax".to_owned()),
         };
         let option = self.definitions.named(name)?;
         let data = option.encode(&statement.tokens[from..])?;
         if is_relays {
-            statement.change("of the relays that tell it, the one next to the client counts");
+            statement.change("if several relays supply this option, the value from the relay closest to the client is \
+                 used");
         } else if option.code != 1 {
             statement.change(
-                "it is compared with what relays say; dhcpd looks only into the client's own message",
+                "matched against options added by relays, whereas dhcpd checks only the client's message",
             );
         }
         Ok(match (option.enterprise, option.code, data.split_first_chunk::<4>()) {
@@ -156,7 +159,8 @@ impl<'s> Conversion<'s> {
             (None, 37, Some((number, id))) => ("remote_id", format!("{}:{}", u32::from_be_bytes(*number), octets_text(id))),
             (None, 38, _) => ("subscriber_id", octets_text(&data)),
             (None, 79, Some(([0, 1, ..], _))) => ("link_layer", colons(&data[2..])),
-            _ => return Err("a host is known by its DUID, its hardware address, or its relay's Interface-Id, Remote-Id or Subscriber-Id".to_owned()),
+            _ => return Err("unsupported identifier; a reservation can match a DUID, a hardware address, or a relay's \
+                 Interface-Id, Remote-Id or Subscriber-Id".to_owned()),
         })
     }
 }

@@ -31,24 +31,25 @@ pub(in crate::import) fn read(file: &Path, text: &str, found: &mut Found) -> Res
             Ok(Some(statement)) => statement,
             Ok(None) => return Ok(()),
             Err(why) => {
-                found.add(reader.line, Err(format!("{why}. Nothing after it was read")));
+                found.add(reader.line, Err(format!("{why}; the rest of the file was skipped")));
                 return Ok(());
             }
         };
         match statement.words().first().map_or("", String::as_str) {
             "authoring-byte-order" => is_big_endian = statement.joined(1) == "big-endian",
             "server-duid" => found.server_duid = statement.tokens.get(1).and_then(Token::octets),
-            "lease" => return Err(format!("{}: has leases of DHCPv4: name dhcpd6.leases", file.display())),
+            "lease" => return Err(format!("{}: the file contains DHCPv4 leases; specify dhcpd6.leases", file.display())),
             "host" => found.add(
                 statement.line,
-                Err("a host that OMAPI made is not read: add it by `admin hosts add`".to_owned()),
+                Err("hosts created through OMAPI are not imported; add this one with `admin hosts add`".to_owned()),
             ),
             "ia-na" | "ia-ta" | "ia-pd" => {
                 for held in
                     statement.inside().iter().filter(|inner| inner.is("iaaddr") || inner.is("iaprefix"))
                 {
                     let wrong =
-                        || "the lease lacks a client, an address, a state, a lifetime or an end".to_owned();
+                        || "the lease has a missing or invalid client, address, state, lifetime or expiry \
+                             time".to_owned();
                     let lease = lease(&statement, held, is_big_endian).ok_or_else(wrong);
                     // An IA keeps its ended lease for an hour, while another may have the address.
                     if !lease

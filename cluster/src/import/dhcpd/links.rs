@@ -22,7 +22,7 @@ pub(super) struct Link<'s> {
 /// The subnets in a block and in its groups.
 fn subnets_in(block: &Statement) -> Vec<(&Statement, Prefix)> {
     if block.is("subnet6") {
-        let prefix = values::prefix(&block.joined(1)).or_else(|| block.refuse("it has no IPv6 prefix"));
+        let prefix = values::prefix(&block.joined(1)).or_else(|| block.refuse("missing or invalid IPv6 prefix"));
         return prefix.map(|prefix| (block, prefix)).into_iter().collect();
     }
     block
@@ -39,7 +39,7 @@ fn delegated_by(range: &Statement, subnet: Option<Prefix>) -> Option<(u128, Pref
     let address = range.tokens.get(1)?.word().parse::<Ipv6Addr>().ok()?.to_bits();
     let first = Prefix::containing(address, last.len_bits().into()).ok()?;
     if first < last && subnet.is_some_and(|subnet| first.contains(subnet)) {
-        range.change(format!("{first} is on the link, and is not delegated"));
+        range.change(format!("{first} is on-link, so it is not delegated"));
         return Some((first.last_bits() + 1, last));
     }
     Some((address, last))
@@ -78,13 +78,14 @@ impl<'s> Conversion<'s> {
                     inner.take();
                     let scope = scope.of(inner, &self.definitions);
                     if inner.is("subnet6") && scope.has_options() {
-                        inner.change("its link has other subnets too, so its options go only to its hosts and to clients with a lease of its pools");
+                        inner.change("the link has several subnets, so this subnet's options are sent only to its \
+                             reserved hosts and to clients with a lease from its pools");
                     }
                     self.declarations(inner, &scope, link);
                 }
                 ("pool6", Some(link)) => {
                     let Some(classes) =
-                        self.guard(inner).or_else(|| inner.refuse("its `allow` or `deny` is not understood"))
+                        self.guard(inner).or_else(|| inner.refuse("unsupported `allow` or `deny` statement"))
                     else {
                         continue;
                     };
@@ -110,7 +111,7 @@ impl<'s> Conversion<'s> {
         let usable = subnets.iter().find(|(_, prefix)| !values::is_link_local(*prefix));
         let Some(&(first, on_link)) = usable.or(subnets.first()) else {
             if block.verdict().is_none() {
-                block.leave_out("it has no subnet6");
+                block.leave_out("contains no subnet6");
             }
             return;
         };
@@ -166,7 +167,7 @@ impl<'s> Conversion<'s> {
         }
         if self.pools.len() == pools {
             let idle = self.pool_names.give(&format!("{name}-idle"));
-            first.change(format!("it has no range, and gets {idle}, which leases nothing"));
+            first.change(format!("the subnet has no range; added placeholder pool {idle}, which assigns no leases"));
             let table = Table::idle_pool(&idle, &name, on_link, self.links.len());
             self.tables.push(table);
             self.pools.push(idle);
@@ -177,7 +178,7 @@ impl<'s> Conversion<'s> {
     fn pool(&mut self, range: &Statement, scope: &Scope<'s>, link: &str, classes: &[String]) {
         let words = range.words();
         if words.iter().any(|word| word == "temporary") {
-            return range.leave_out("temporary addresses (IA_TA) are obsolete, and are not leased");
+            return range.leave_out("temporary addresses (IA_TA) are obsolete and not supported");
         }
         let text = words[1..].join(" ");
         let (ends, length) = text
@@ -204,7 +205,7 @@ impl<'s> Conversion<'s> {
             ),
             _ => {
                 return range
-                    .leave_out("write range6 FIRST LAST, range6 PREFIX, or prefix6 FIRST LAST /LENGTH");
+                    .leave_out("expected range6 FIRST LAST, range6 PREFIX, or prefix6 FIRST LAST /LENGTH");
             }
         };
         range.take();

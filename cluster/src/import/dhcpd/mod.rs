@@ -77,7 +77,8 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
     for (block, vendors) in &conversion.with_vendors {
         if let Some(vendor) = vendors.iter().find(|vendor| conversion.of_places.contains(vendor)) {
             block.change(format!(
-                "its options of vendor {vendor} replace all of that vendor that a link or a pool has, and dhcpd joins them: add those that it lacks"
+                "its options for vendor {vendor} replace all link and pool options for that vendor, whereas \
+                 dhcpd merges them; add any that are missing"
             ));
         }
     }
@@ -117,13 +118,15 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
     }
     if !links.is_empty() {
         report.notes.push(
-            "dhcpd finds the link of an interface by its addresses. Name it in each frontend's file"
+            "set `link` for each interface in each frontend's node file; unlike dhcpd, Leasehold does not \
+             infer the link from the interface's addresses"
                 .to_owned(),
         );
     }
     if !hosts.is_empty() {
         report.notes.push(
-            "dhcpd records no fixed leases. After the switch, give a host's address to another only once it has renewed"
+            "dhcpd does not record fixed leases; after the migration, wait until a host has renewed before \
+             reassigning its reserved address"
                 .to_owned(),
         );
     }
@@ -131,7 +134,7 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
     head.push(finish::relationship("dhcpd", arguments, pools, global.preference, duid.as_deref()));
     let rest = Some(comment(&root.take_comments())).filter(|rest| !rest.is_empty());
     let rest =
-        rest.map(|rest| format!("# dhcpd's file also had these comments:\n#\n{rest}")).unwrap_or_default();
+        rest.map(|rest| format!("# Other comments from the dhcpd configuration:\n#\n{rest}")).unwrap_or_default();
     let (text, hosts) = finish::texts(arguments, ["", &rest], head, |at, why| hosts[at].leave_out(why));
     verdicts::collect(&root, &mut report.entries);
     Ok(Imported { text, hosts, report })
@@ -170,7 +173,7 @@ fn names(root: &Statement) -> Table {
     let is_it =
         |said: &&Statement| said.is("ddns-domainname") && matches!(said.tokens[1..], [Token::Text(_)]);
     if let Some(said) = root.inside().iter().rfind(is_it) {
-        said.change("clients are told names in this domain, and DNS updates need `update` too");
+        said.change("clients receive names in this domain; to enable DNS updates, also set `update`");
         table.set_with("domain", said.joined(1).trim_matches('.'), said.take_comments());
     }
     table
@@ -189,5 +192,5 @@ fn server_duid(statement: &Statement) -> Option<Vec<u8>> {
     };
     statement.take();
     let whole = head.zip(last).map(|(head, rest)| [head, rest].concat());
-    whole.or_else(|| statement.refuse("dhcpd made up a part of its DUID: give the whole by --server-duid"))
+    whole.or_else(|| statement.refuse("dhcpd generated part of the DUID; pass the complete DUID with --server-duid"))
 }

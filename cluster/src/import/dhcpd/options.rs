@@ -137,12 +137,13 @@ impl Definitions {
             let (space, short) = name.split_once('.').unwrap_or(("dhcp", name));
             let enterprise = vendors.get(space).copied();
             let Some((code, (types, repeated))) = code.parse().ok().zip(types(kind)) else {
-                statement.leave_out("its code or type is not understood: define it as an [[option]] by hand");
+                statement.leave_out("unsupported code or type; add an [[option]] definition manually");
                 continue;
             };
             if space != TOP && enterprise.is_none() || all.len() > DEFINED_MAX {
                 statement.leave_out(
-                    "only options of the space dhcp6, or of a space inside vsio, are sent; at most 1024",
+                    "only options in the dhcp6 space or in a space encapsulated by vsio are supported, up \
+                     to 1024 definitions",
                 );
                 continue;
             }
@@ -163,9 +164,9 @@ impl Definitions {
                     ours.push(wire);
                 }
                 None if space == TOP && catalogue::by_code(code).is_some() => {
-                    statement.change("Leasehold knows this option, and needs no definition");
+                    statement.change("the option is built in and needs no definition");
                 }
-                None => statement.change("the option gets no name, and its values are written as octets"),
+                None => statement.change("the definition is omitted, and the option's values are converted to raw bytes"),
             }
             all.insert((*name).to_owned(), Definition { code, enterprise, types, repeated });
         }
@@ -181,7 +182,7 @@ impl Definitions {
             .get(&name)
             .cloned()
             .or(numbered)
-            .ok_or_else(|| format!("`{name}` is no option of DHCPv6 that is defined"))
+            .ok_or_else(|| format!("`{name}` is not a defined DHCPv6 option"))
     }
 }
 
@@ -204,7 +205,7 @@ impl Definition {
             (_, [equals, only]) if equals.word() == "=" => return only.octets().ok_or_else(computed),
             (_, [equals, ..]) if equals.word() == "=" => return Err(computed()),
             _ if tokens.len() < self.types.len() || self.repeated == 0 && tokens.len() > self.types.len() => {
-                return Err(format!("it needs values of these types: {}", self.types.join(", ")));
+                return Err(format!("expected values of these types: {}", self.types.join(", ")));
             }
             _ => {}
         }
@@ -223,7 +224,7 @@ impl Definition {
                 _ => values::one(kind, &token.plain()),
             };
             octets.ok_or_else(|| {
-                format!("`{token}` is no value of type {kind}; no name is looked up in the DNS")
+                format!("`{token}` is not a valid {kind} value (DNS names are not resolved)")
             })
         };
         Ok(self
@@ -238,5 +239,5 @@ impl Definition {
 }
 
 fn computed() -> String {
-    "a value cannot be computed: write one for each class or host".to_owned()
+    "computed values are not supported; set a constant value for each class or host".to_owned()
 }

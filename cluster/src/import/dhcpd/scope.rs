@@ -96,7 +96,7 @@ impl<'s> Scope<'s> {
                 statement.take();
                 *field = Some((number, statement));
             }
-            None => statement.leave_out("it has no whole number"),
+            None => statement.leave_out("expected an integer"),
         }
     }
 
@@ -124,11 +124,12 @@ impl<'s> Scope<'s> {
             // HTTP boot needs Vendor Class in the answer.
             _ if !is_requestable(code) && !is_global => {
                 self.checked(code, data, definitions)?;
-                statement.change("it is sent to all clients in this place, whether they ask for it or not");
+                statement.change("sent to all clients in this scope, even if they do not request it");
             }
             _ if !is_requestable(code) => {
                 return Err(
-                    "no client may ask for it: write it into `options` and `force` if all are to get it"
+                    "clients cannot request this option; to send it to all clients, add it to `options` and \
+                     `force`"
                         .to_owned(),
                 );
             }
@@ -218,7 +219,8 @@ impl<'s> Scope<'s> {
         let valid = self.valid.map_or(VALID_SECS, |(secs, _)| secs.max(1));
         let preferred = match self.preferred {
             Some((secs, statement)) if secs > valid => {
-                statement.change("it is cut to the valid lifetime, since clients drop a lease that has more");
+                statement.change("reduced to the valid lifetime, because clients discard a lease whose preferred \
+                     lifetime is longer");
                 valid
             }
             Some((secs, _)) => secs,
@@ -237,10 +239,10 @@ impl<'s> Scope<'s> {
             };
             let part = ((f64::from(secs) / preferred * 1000.0).round() / 1000.0).clamp(0.001, most);
             if self.lifetimes()[0] == u32::MAX {
-                statement.change("a lease that is preferred for ever is never renewed");
+                statement.change("a lease with an infinite preferred lifetime is never renewed");
             } else if (part * preferred - f64::from(secs)).abs() >= 0.5 {
                 statement.change(format!(
-                    "it is {part} of the preferred lifetime, which is about {:.0} s",
+                    "converted to {part} of the preferred lifetime (about {:.0} s)",
                     part * preferred
                 ));
             }
@@ -275,7 +277,7 @@ impl<'s> Scope<'s> {
     /// Writes the lifetimes of a class or a host whose own scope this is, and returns them. `around` has the others.
     pub(super) fn write_own_lifetimes(&self, around: &Self, table: &mut Table) -> Option<[u32; 2]> {
         for (_, statement) in self.timers.iter().chain([&self.cache_percent]).flatten() {
-            statement.leave_out("only pools have it");
+            statement.leave_out("supported for pools, but not for classes or hosts");
         }
         self.valid.or(self.preferred)?;
         let both = Self {

@@ -150,9 +150,9 @@ impl<'t> Reader<'t> {
             let number =
                 |from: usize, len, radix| u8::from_str_radix(self.rest.get(from..from + len)?, radix).ok();
             let (octet, len) = match octets[at..] {
-                [] | [b'\\'] => return Err("a quotation mark is not closed"),
+                [] | [b'\\'] => return Err("unterminated string"),
                 [b'"', ..] => break,
-                [b'\\', b'x', ..] => (number(at + 2, 2, 16).ok_or("write \\x with two digits")?, 4),
+                [b'\\', b'x', ..] => (number(at + 2, 2, 16).ok_or("expected two hexadecimal digits after \\x")?, 4),
                 [b'\\', b'0'..=b'3', ..] => {
                     let len = octets[at + 1..]
                         .iter()
@@ -181,7 +181,7 @@ impl<'t> Reader<'t> {
         }
         match (self.peek(), depth) {
             (None, 0) | (Some('}'), 1..) => return Ok(None),
-            (_, DEPTH_MAX..) => return Err("too many blocks lie inside each other"),
+            (_, DEPTH_MAX..) => return Err("too many nested blocks"),
             _ => {}
         }
         let mut statement =
@@ -190,7 +190,7 @@ impl<'t> Reader<'t> {
             // The type of an option may be a record in braces.
             let is_type =
                 statement.is("option") && statement.tokens.get(2).is_some_and(|token| token.word() == "code");
-            let token = match self.peek().ok_or("the file ends too early: look for a missing `;` or `}`")? {
+            let token = match self.peek().ok_or("unexpected end of file; check for a missing `;` or `}`")? {
                 ';' => break Vec::new(),
                 '{' if !is_type => {
                     self.cut(1);
@@ -202,7 +202,7 @@ impl<'t> Reader<'t> {
                     break before;
                 }
                 '}' if !is_type => {
-                    return Err("a `;` is missing before this `}`, or the `}` is one too many");
+                    return Err("unexpected `}`; check for a missing `;` or an extra `}`");
                 }
                 '"' => self.text()?,
                 sign if SIGNS.contains(sign) => Token::Word(self.cut(1).to_owned()),
@@ -234,7 +234,7 @@ fn read_file(path: &Path, depth: usize, octets: &mut usize) -> Result<Statement,
     *octets += source.text.len().max(FILE_LEN_MIN);
     if depth > DEPTH_MAX || *octets > OCTETS_MAX {
         return Err(format!(
-            "{}: the includes go round in a circle, or have more than {} MiB",
+            "{}: includes are circular or exceed {} MiB in total",
             path.display(),
             OCTETS_MAX >> 20
         ));

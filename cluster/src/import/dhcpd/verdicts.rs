@@ -10,51 +10,52 @@ const SHOWN_MAX: usize = 70;
 const LEFT_OUT: &[(&str, &str)] = &[
     (
         "subnet pool range fixed-address filename next-server server-name server-identifier bootp dynamic-bootp*",
-        "Leasehold serves no DHCPv4",
+        "DHCPv4 is not supported",
     ),
     (
         "max-lease-time min-lease-time authoritative not booting duplicates declines unknown-clients ping-* min-secs",
-        "it has no effect on DHCPv6 in dhcpd either",
+        "has no effect on DHCPv6 in dhcpd either",
     ),
     (
         "one-lease-per-client always-* use-host-decl-names get-lease-hostnames abandon-lease-time adaptive-*",
-        "it has no effect on DHCPv6 in dhcpd either",
+        "has no effect on DHCPv6 in dhcpd either",
     ),
     (
         "ddns-* update-* do-forward-updates do-reverse-updates client-updates zone key fqdn-reply",
-        "for DNS updates, write `update` in [names], and a [[zone]] for each zone",
+        "to enable DNS updates, set `update` in [names] and add a [[zone]] for each zone",
     ),
-    ("leasequery", "write [leasequery] in each frontend's file"),
-    ("failover", "the two frontends of the relationship replace each other"),
-    ("omapi-*", "`leasehold admin` talks to the store"),
-    ("log log-facility", "the log is set in each node's file, and `admin trace` follows a client"),
-    ("log-threshold-*", "each node has [metrics], and a full pool is an event"),
+    ("leasequery", "configure [leasequery] in each frontend's node file"),
+    ("failover", "failover between the relationship's two frontends is built in"),
+    ("omapi-*", "use `leasehold admin` instead"),
+    ("log log-facility", "configure [log] in each node file; use `admin trace` to trace a client"),
+    ("log-threshold-*", "configure [metrics] in each node file; pool exhaustion is also reported as an event"),
     (
         "lease-file-name dhcpv6-lease-file-name lease-id-format db-time-format dont-use-fsync",
-        "the store keeps the leases: `leasehold import leases` brings them",
+        "leases are kept in the store; import them with `leasehold import leases`",
     ),
     (
         "pid-file-name dhcpv6-pid-file-name local-port remote-port local-address* bind-local-address6 interface",
-        "each frontend's file says where it listens",
+        "configure addresses, ports and interfaces in each frontend's node file",
     ),
-    ("on execute set unset eval", "no statements are run: store nodes keep a [history]"),
-    ("lease", "no class has a number of leases: write [limits] for a client or for a port"),
+    ("on execute set unset eval", "executable statements are not supported; to record lease changes, configure [history] on the store \
+         nodes"),
+    ("lease", "per-class lease limits are not supported; use [limits] to set a limit per client or per port"),
     (
         "limit-addrs-per-ia limit-prefs-per-ia",
-        "an IA gets one new lease; `leases_per_client` bounds a client",
+        "each IA is assigned one new lease; use `leases_per_client` to set a limit per client",
     ),
-    ("prefix-length-mode", "a client gets the length that it asks for, else the nearest that there is"),
-    ("use-eui-64 persist-eui-64-leases", "addresses are chosen by a keyed hash of the client, or in order"),
-    ("release-on-roam", "a lease on the link that a client has left runs out"),
-    ("dhcpv6-set-tee-times", "clients are always told T1 and T2"),
-    ("class", "only classes at the top of the file are converted: move it there"),
-    ("switch", "write a class for each case"),
+    ("prefix-length-mode", "a client gets the prefix length it requests, or the closest available length"),
+    ("use-eui-64 persist-eui-64-leases", "addresses are allocated sequentially or by a keyed hash of the client's identity"),
+    ("release-on-roam", "when a client moves to another link, its old lease is left to expire"),
+    ("dhcpv6-set-tee-times", "T1 and T2 are always sent"),
+    ("class", "only top-level classes are converted; move this class to the top level"),
+    ("switch", "not supported; define a class for each case"),
     (
         "if elsif else",
-        "conditions are converted in the file itself, in classes, and in the block of a whole link",
+        "conditionals are converted only at the top level, in classes, and in blocks that cover a whole link",
     ),
-    ("ldap-*", "nothing is read from LDAP"),
-    ("subclass", "its class is not declared, or has no `match` that is understood"),
+    ("ldap-*", "LDAP is not supported"),
+    ("subclass", "the parent class is not declared or has no supported `match`"),
 ];
 
 /// Appends the verdict on each statement of a block.
@@ -81,5 +82,5 @@ fn reason(statement: &Statement) -> &'static str {
     let key = words.get(usize::from(is_switch)).map_or("", String::as_str);
     let is = |name: &str| name.strip_suffix('*').map_or(name == key, |begin| key.starts_with(begin));
     let known = LEFT_OUT.iter().find(|(names, _)| names.split(' ').any(is));
-    known.map_or("Leasehold knows no such statement in this place", |(_, why)| why)
+    known.map_or("unknown statement, or not supported in this scope", |(_, why)| why)
 }

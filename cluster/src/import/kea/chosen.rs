@@ -56,24 +56,26 @@ impl<'k> Chosen<'k> {
             };
             match (key, relay) {
                 _ if earlier.is_some_and(|earlier| earlier != at) => {
-                    node.change(format!("{value} chooses an earlier link, as in Kea"));
+                    node.change(format!("{value} selects an earlier link, as it does in Kea"));
                 }
                 ("interface", _) => {
-                    node.change(format!("write link = \"{name}\" for this interface in each frontend's file"))
+                    node.change(format!("set link = \"{name}\" for this interface in each frontend's node file"))
                 }
                 _ if earlier.is_some() => {}
                 ("interface-id", _) => by("interface_id", octets_text(value.as_bytes())),
-                (_, Err(_)) => node.leave_out(format!("`{value}` is no IPv6 address")),
+                (_, Err(_)) => node.leave_out(format!("`{value}` is not an IPv6 address")),
                 (_, Ok(relay)) => match self.link_of(Prefix::address(relay.to_bits())) {
                     Some(link) if link == at => {}
                     _ if !relay.is_unicast_link_local() => {
                         node.change(format!(
-                            "{relay}/128 is a prefix of the link, so that this link-address chooses it"
+                            "added {relay}/128 to the link's prefixes so that this link-address selects the \
+                             link"
                         ));
                         prefixes.push(format!("{relay}/128"));
                     }
                     _ => {
-                        node.change(format!("{relay} is compared with the address from which a relay sends, not with its link-address"));
+                        node.change(format!("{relay} is matched against the relay's source address instead of its \
+                             link-address"));
                         by("relay", relay.to_string());
                     }
                 },

@@ -71,7 +71,7 @@ impl<'k> Classes<'k> {
             if names.iter().any(|name| name.starts_with("HA_")) {
                 GUARDS
                     .iter()
-                    .for_each(|key| scope.change_key(key, "it is open to all: partners share their pools"));
+                    .for_each(|key| scope.change_key(key, "the class restriction is removed because partners share their pools"));
             } else if !names.is_empty() {
                 lists.push(names.into_iter().map(|name| self.name(name)).collect::<Vec<_>>());
             }
@@ -125,24 +125,24 @@ impl<'k> Classes<'k> {
         definitions: &Definitions<'k>,
         written: &mut Written,
     ) -> Option<()> {
-        let kea_name = class.text("name").or_else(|| class.refuse("it has no name"))?;
+        let kea_name = class.text("name").or_else(|| class.refuse("missing `name`"))?;
         let name = self.ours[kea_name].clone();
         if name != kea_name {
-            class.change_key("name", format!("it is called {name}"));
+            class.change_key("name", format!("renamed to {name}"));
         }
         let mut test = class.text("test").map(|test| self.renamed(test));
         if let Some(Err(error)) = test.as_ref().map(|test| Expression::parse(test, &written.names())) {
-            class.refuse_key("test", format!("{error}. So only hosts that name the class are members"));
-            class.comments.borrow_mut().push(format!("Kea's test, which is left out: {}", test.take()?));
+            class.refuse_key("test", format!("{error}; as a result, the class matches only host reservations that list it"));
+            class.comments.borrow_mut().push(format!("Kea test expression (not converted): {}", test.take()?));
         } else if test.as_deref() != class.text("test") {
-            class.change_key("test", "it has the new names of classes");
+            class.change_key("test", "updated to use the new class names");
         } else if test.is_none() && is_built_in(kea_name) {
             test = Some(format!("member('{kea_name}')"));
         }
         let places = self.evaluated_in.get(kea_name).map(|places| any_of(places));
         if is_additional(class) {
-            let places = places.or_else(|| class.refuse("no subnet and no pool has it evaluated"))?;
-            class.change(format!("its test asks for {places}"));
+            let places = places.or_else(|| class.refuse("no subnet or pool requires this class to be evaluated"))?;
+            class.change(format!("the test is restricted to {places}"));
             test = match test {
                 Some(test) => Some(format!("{places} and ({test})")),
                 None => class.text("test").is_none().then_some(places),
@@ -158,7 +158,7 @@ impl<'k> Classes<'k> {
             [("preferred-lifetime", "preferred_lifetime"), ("valid-lifetime", "valid_lifetime")]
         {
             match class.number(theirs).filter(|secs| *secs > 0) {
-                Some(_) if is_additional(class) => class.refuse_key(theirs, "it has no effect in Kea either"),
+                Some(_) if is_additional(class) => class.refuse_key(theirs, "has no effect in Kea either"),
                 Some(secs) => table.set_with(ours, lifetime(secs), class.comments_of(theirs)),
                 None => {}
             }
@@ -173,10 +173,11 @@ impl<'k> Classes<'k> {
         table.comments.extend(class.take_comments());
         for (places, options) in by_places {
             if options.iter().any(|option| option.forced) {
-                class.change("its `always-send` does not hold where a subnet or pool gives the value: write `force` there");
+                class.change("`always-send` does not apply where a subnet or pool sets the option; add `force` there");
             }
             let other = self.names.give(&format!("{name}-options"));
-            class.change(format!("the options that subnets or pools have too are in {name}-options, so that these still go first"));
+            class.change(format!("options that subnets or pools also set were moved to class {name}-options, so that the \
+                 subnet and pool values still take precedence"));
             let places = self.shared(places?, written);
             written.add(&other, Some(format!("member('{name}') and not {places}")), Vec::new());
             definitions.write(options, &[], written.last());

@@ -128,11 +128,11 @@ impl<'k> Database<'k> {
         let found =
             tried.find(|output| !output.as_ref().is_err_and(|error| error.kind() == ErrorKind::NotFound));
         let output =
-            found.ok_or_else(|| wrong(&format!("there is no {}: install {package}", programs[0])))?;
+            found.ok_or_else(|| wrong(&format!("{} not found; install {package}", programs[0])))?;
         let output = output.map_err(|error| wrong(&error.to_string()))?;
         if !output.status.success() {
             return Err(wrong(String::from_utf8_lossy(&output.stderr).trim()));
         }
-        String::from_utf8(output.stdout).map_err(|_| wrong("its answer is not UTF-8"))
+        String::from_utf8(output.stdout).map_err(|_| wrong("the query result is not valid UTF-8"))
     }
 }

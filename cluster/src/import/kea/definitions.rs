@@ -103,8 +103,8 @@ impl<'k> Definitions<'k> {
                     tables.push(Table::definition(&wire, node.take_comments()));
                     ours.push(wire);
                 }
-                None if is_known => node.change("Leasehold knows this option, and needs no definition"),
-                None => node.change("the option gets no name, and its values are written as octets"),
+                None if is_known => node.change("the option is built in and needs no definition"),
+                None => node.change("the definition is omitted, and the option's values are converted to raw bytes"),
             }
             all.push(definition);
         }
@@ -126,7 +126,7 @@ impl<'k> Definitions<'k> {
         };
         let found =
             self.all.iter().find(is_it).cloned().or_else(|| Some(Definition::of(space, code?, "", "binary")));
-        found.ok_or_else(|| format!("`{}` is no known option of the space {space}", name.unwrap_or_default()))
+        found.ok_or_else(|| format!("unknown option `{}` in space {space}", name.unwrap_or_default()))
     }
 }
 
@@ -140,7 +140,7 @@ impl<'k> Definition<'k> {
     fn read(node: &'k Node) -> Option<Self> {
         let code = node.number("code").and_then(|code| u16::try_from(code).ok());
         let (Some(code), Some(name), Some(kind)) = (code, node.text("name"), node.text("type")) else {
-            return node.refuse("it lacks a name, a code or a type");
+            return node.refuse("missing `name`, `code` or `type`");
         };
         let types =
             node.text("record-types").filter(|_| kind == "record").unwrap_or(kind).split(',').map(str::trim);

@@ -53,7 +53,8 @@ fn leave_out_hidden(server: &Node, reservations: &[Node]) {
             octets(node, "duid").as_deref()
             && hardware.contains(address)
         {
-            node.leave_out("Kea gives this client the reservation for the hardware address in its DUID");
+            node.leave_out("unused in Kea, which matches this client to the reservation for the hardware address in \
+                 its DUID");
         }
     }
 }
@@ -91,7 +92,7 @@ impl<'k> Conversion<'k> {
         for at in places.into_iter().filter(|_| looks_for_global) {
             self.add_host(&global[at], Some(home), true);
             if !home.is_only_subnet {
-                global[at].change("the host is known only on the link of its address");
+                global[at].change("the reservation applies only on the link that contains its address");
             }
         }
     }
@@ -101,7 +102,7 @@ impl<'k> Conversion<'k> {
         for node in self.server.list("reservations").iter().filter(|node| node.verdict().is_none()) {
             self.add_host(node, None, self.global_hosts.contains(&true));
             if self.global_hosts.contains(&false) {
-                node.change("the host is known also in the subnets that have no global reservations");
+                node.change("the reservation also applies in subnets that have global reservations disabled");
             }
         }
     }
@@ -111,7 +112,7 @@ impl<'k> Conversion<'k> {
             return;
         }
         if !is_used {
-            node.leave_out("Kea is told not to look for reservations in this place");
+            node.leave_out("the Kea configuration disables reservations in this scope");
         } else if let Some(table) = self.host(node, home) {
             node.take();
             self.hosts.push(node);
@@ -124,7 +125,8 @@ impl<'k> Conversion<'k> {
         let known_by = [("duid", "duid"), ("hw-address", "link_layer")];
         let Some((key, text)) = known_by.iter().find_map(|(theirs, ours)| Some((*ours, node.text(theirs)?)))
         else {
-            return node.refuse("it has no `duid` or `hw-address`. A host can be known by `interface_id`, `remote_id` or `subscriber_id`");
+            return node.refuse("missing `duid` or `hw-address`; Leasehold can also match a reservation on `interface_id`, \
+                 `remote_id` or `subscriber_id`");
         };
         let octets = values::binary(text).or_else(|| node.refuse(format!("`{text}` is not hexadecimal")))?;
         let identity = octets.iter().map(|octet| format!("{octet:02x}")).collect::<Vec<_>>().join(":");
@@ -141,23 +143,24 @@ impl<'k> Conversion<'k> {
         hostname.into_iter().for_each(|name| table.set("hostname", super::names::of_host(name, &scopes)));
         let counts = ["ip-addresses", "prefixes"].map(|key| node.list(key).len());
         if counts.iter().any(|count| *count > 1) {
-            node.change("an IA gets all that is reserved of its kind, and from Kea one");
+            node.change("one IA receives all reserved addresses or prefixes, whereas Kea assigns one per IA");
         }
         // A lease of a pool brings the subnet's options and lifetimes by itself.
         let home = home.filter(|_| counts != [0, 0]);
         if home.is_some_and(|home| home.has_own_times) {
             Lifetimes::of(&scopes).write_for_host(&mut table);
-            node.change("its fixed leases have its subnet's lifetimes whatever its classes say, and T1 and T2 of a pool of the link");
+            node.change("fixed leases use the subnet's lifetimes, even if a class sets different ones, and take T1 \
+                 and T2 from a pool on the link");
         }
         let inherited_len = home.map_or(0, |home| home.inherited_len);
         let has_options = |node: &Node| !node.list("option-data").is_empty();
         let mut pools = ["pools", "pd-pools"].into_iter().flat_map(|key| scopes[0].list(key));
         if scopes[..inherited_len].iter().any(|scope| has_options(scope)) && pools.any(has_options) {
-            node.change("the host has the options of its subnet, and these go before those of a pool");
+            node.change("the subnet's options were copied to the reservation, so they override pool options");
         }
         if is_guarded(&scopes[..inherited_len]) {
             node.change(
-                "the host gets what is reserved for it even if it is not in the classes of its subnet",
+                "the reservation applies even if the client is not in the subnet's classes",
             );
         }
         let classes = node.texts(&["client-classes"]).into_iter().map(|name| self.classes.name(name));

@@ -40,7 +40,7 @@ pub(super) fn read(path: &Path) -> Result<Node, String> {
     reader.open(path)?;
     let root = reader.value(0)?;
     if reader.peek()?.is_some() {
-        return Err(reader.error("something follows the last `}`: look for one too many above"));
+        return Err(reader.error("unexpected text after the final `}`; check for an extra `}` above"));
     }
     root.comments.borrow_mut().append(&mut reader.comments);
     Ok(root)
@@ -52,7 +52,7 @@ impl Reader {
         self.octets += source.text.len().max(FILE_LEN_MIN);
         if self.files.len() > INCLUDES_DEEP_MAX || self.octets > OCTETS_MAX {
             return Err(format!(
-                "includes may be {INCLUDES_DEEP_MAX} deep, and {} MiB in all",
+                "includes are limited to {INCLUDES_DEEP_MAX} levels and {} MiB in total",
                 OCTETS_MAX >> 20
             ));
         }
@@ -93,7 +93,7 @@ impl Reader {
                 let text = line.trim_start_matches(['#', '/']);
                 text.strip_prefix(' ').unwrap_or(text).to_owned()
             } else if let Some(inside) = rest.strip_prefix("/*") {
-                let len = inside.find("*/").ok_or_else(|| self.error("this comment is never closed"))?;
+                let len = inside.find("*/").ok_or_else(|| self.error("unterminated comment"))?;
                 let block = self.take(len + 4);
                 block[2..len + 2].trim().lines().map(str::trim).collect::<Vec<_>>().join("\n")
             } else if rest.starts_with("<?") {
@@ -114,7 +114,7 @@ impl Reader {
 
     /// Kea looks in the folder in which it runs. That of the including file is tried first.
     fn include(&mut self) -> Result<(), String> {
-        let wrong = |reader: &Self| reader.error("write an include as <?include \"FILE\"?>");
+        let wrong = |reader: &Self| reader.error("invalid include: expected <?include \"FILE\"?>");
         let whole = self.take(self.rest().find("?>").ok_or_else(|| wrong(self))? + 2);
         let name = whole.get(2..whole.len() - 2).and_then(|inside| inside.trim().strip_prefix("include"));
         let name = name
@@ -135,7 +135,7 @@ impl Reader {
 
     fn value(&mut self, depth: usize) -> Result<Node, String> {
         if depth > DEPTH_MAX {
-            return Err(self.error(&format!("more than {DEPTH_MAX} brackets lie inside each other")));
+            return Err(self.error(&format!("brackets are nested more than {DEPTH_MAX} levels deep")));
         }
         self.peek()?;
         let ((file, line), mut comments) = (self.place(), std::mem::take(&mut self.comments));
@@ -167,20 +167,20 @@ impl Reader {
                 return Ok(members);
             }
             if !has_comma {
-                return Err(self.error(&format!("`,` or `{close}` must come here")));
+                return Err(self.error(&format!("expected `,` or `{close}`")));
             }
             let mut key = String::new();
             if close == '}' {
                 let serde_json::Value::String(name) = self.scalar()? else {
-                    return Err(self.error("a name in double quotes must come here"));
+                    return Err(self.error("expected a key in double quotes"));
                 };
                 if !keys.insert(name.clone()) {
                     return Err(
-                        self.error(&format!("`{name}` is there twice, which Kea refuses too: keep one"))
+                        self.error(&format!("duplicate key `{name}`, which Kea also rejects; remove one of the definitions"))
                     );
                 }
                 if !self.eat(':')? {
-                    return Err(self.error("`:` must come here"));
+                    return Err(self.error("expected `:`"));
                 }
                 key = name;
             }
@@ -203,7 +203,7 @@ impl Reader {
         };
         let word = &rest[..len];
         if word.contains('\u{fffd}') {
-            return Err(self.error("this text is not UTF-8: save the file as UTF-8"));
+            return Err(self.error("invalid UTF-8 in string; save the file as UTF-8"));
         }
         // Kea also reads numbers such as .5 and 010.
         let number =
@@ -211,8 +211,9 @@ impl Reader {
         let value = serde_json::from_str(word).ok().or_else(number).ok_or_else(|| {
             let near: String = rest.lines().next().unwrap_or_default().chars().take(30).collect();
             self.error(&match near.as_str() {
-                "" => "the file ends too early: look for a bracket that is not closed".to_owned(),
-                near => format!("`{near}` is no value of JSON: texts stand in straight double quotes, with `\\\\` for a backslash"),
+                "" => "unexpected end of file; check for an unclosed bracket".to_owned(),
+                near => format!("invalid JSON value `{near}`; enclose strings in straight double quotes and escape a \
+                     backslash as `\\\\`"),
             })
         })?;
         self.take(len);

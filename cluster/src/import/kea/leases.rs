@@ -36,7 +36,8 @@ pub(in crate::import) fn of_configuration(file: &Path, found: &mut Found) -> Res
         Some(database) => of_database(&database, found)?,
         None if place.and_then(|place| place.flag("persist")) == Some(false) => {
             return Err(format!(
-                "{}: Kea keeps its leases only in memory: have it write them by `lease6-write`, and name that file",
+                "{}: Kea keeps its leases only in memory; save them with Kea's `lease6-write` command and \
+                 import that file",
                 file.display()
             ));
         }
@@ -62,7 +63,8 @@ pub(in crate::import) fn text_of(file: &Path) -> Result<String, String> {
         return read_text(file);
     }
     crate::output::tell(format_args!(
-        "warning: only companions of {} are there. If Kea has the file itself, that has the newest leases",
+        "warning: {} does not exist, so only its kea-lfc files are imported; the newest leases may be \
+         missing",
         file.display()
     ));
     Ok(String::new())
@@ -103,7 +105,7 @@ fn of_csv(file: &Path, text: &str, found: &mut Found) -> Result<(), String> {
     let places = COLUMNS.map(|column| titles.iter().position(|title| title.eq_ignore_ascii_case(column)));
     if let Some(at) = places[..COLUMNS.len() - 2].iter().position(Option::is_none) {
         return Err(format!(
-            "{}: has no column `{}`: name kea-leases6.csv, dhcpd6.leases or kea-dhcp6.conf",
+            "{}: missing column `{}`; expected kea-leases6.csv, dhcpd6.leases or kea-dhcp6.conf",
             file.display(),
             COLUMNS[at]
         ));
@@ -135,9 +137,9 @@ fn of_database(database: &Database<'_>, found: &mut Found) -> Result<(), String>
 
 fn lease(cells: [&str; COLUMNS.len()]) -> Result<Lease, String> {
     let wrong = |at: usize| match cells[at] {
-        "" => format!("the row has no `{}`: it may have been cut off", COLUMNS[at]),
+        "" => format!("missing `{}`; the row may be truncated", COLUMNS[at]),
         cell => format!(
-            "`{}` is no {}: take the file as Kea wrote it",
+            "invalid value `{}` for {}; use the file exactly as Kea wrote it",
             cell.chars().take(60).collect::<String>(),
             COLUMNS[at]
         ),

@@ -20,7 +20,8 @@ impl Lifetimes {
         let preferred_secs = match secs("preferred-lifetime") {
             Some((secs, _)) if secs <= valid_secs => secs,
             said => {
-                let how = "where it is above the valid lifetime, five eighths of that count, as in Kea";
+                let how = "where it exceeds the valid lifetime, 5/8 of the valid lifetime is used instead, as in \
+                     Kea";
                 said.into_iter().for_each(|(_, scope)| scope.change_key("preferred-lifetime", how));
                 u32::try_from(u64::from(valid_secs) * 5 / 8).unwrap_or(valid_secs).max(1)
             }
@@ -32,7 +33,7 @@ impl Lifetimes {
             let fit = |part: f64| ((part * 1000.0).round() / 1000.0).clamp(0.001, most);
             let percent = inherited(scopes, percent, Node::real).map_or(default, |(part, _)| part);
             let Some((secs, scope)) = inherited(scopes, timer, Node::number) else {
-                let how = "clients are told T1 and T2 all the same";
+                let how = "T1 and T2 are always sent";
                 unsaid.into_iter().for_each(|(_, scope)| scope.change_key("calculate-tee-times", how));
                 return fit(percent);
             };
@@ -41,7 +42,7 @@ impl Lifetimes {
                 scope.change_key(
                     timer,
                     format!(
-                        "it is {part} of the preferred lifetime, which is about {:.0} s",
+                        "converted to {part} of the preferred lifetime (about {:.0} s)",
                         part * preferred
                     ),
                 );
@@ -62,7 +63,7 @@ impl Lifetimes {
                 let (part, scope) = said.filter(|(part, _)| *part > 0.0)?;
                 scope.change_key(
                     key,
-                    "it is `cache_threshold` of the pools, and holds only for Renew and Rebind",
+                    "converted to the pools' `cache_threshold`, which applies only to Renew and Rebind",
                 );
                 Some((part.min(1.0) * 1000.0).floor() / 1000.0)
             });

@@ -30,7 +30,7 @@ impl<'k> Subnet<'k> {
         scopes[0].number("id");
         let prefix = scopes[0].text("subnet").and_then(values::prefix);
         Some(Self {
-            prefix: prefix.or_else(|| scopes[0].refuse("it has no IPv6 prefix in `subnet`"))?,
+            prefix: prefix.or_else(|| scopes[0].refuse("missing or invalid IPv6 prefix in `subnet`"))?,
             scopes,
         })
     }
@@ -101,7 +101,7 @@ pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
         let subnets = network.list("subnet6").iter().map(|subnet| vec![subnet, network, server]);
         Some(subnets.collect::<Vec<_>>())
             .filter(|all| !all.is_empty())
-            .or_else(|| network.refuse("it has no subnets"))
+            .or_else(|| network.refuse("contains no subnets"))
             .unwrap_or_default()
     });
     let mut links: Vec<Vec<Subnet<'_>>> = Vec::new();
@@ -111,7 +111,8 @@ pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
         let selectors: Vec<_> = subnets.iter().flat_map(Subnet::selectors).collect();
         let earlier = selectors.iter().find_map(|(selector, node)| Some((*guarded.get(selector)?, node)));
         let at = earlier.map_or(links.len(), |(at, node)| {
-            node.change("an earlier subnet for some classes has it too, so both are taken to be on one link");
+            node.change("an earlier class-restricted subnet has the same value, so the two subnets are merged into \
+                 one link");
             at
         });
         for (selector, _) in selectors {
@@ -149,7 +150,8 @@ fn join_by_relays(links: &mut [Vec<Subnet<'_>>]) {
             .flat_map(Subnet::relays)
             .filter_map(|(relay, node)| Some((chosen.link_of(relay)?, node)));
         if let Some((other, node)) = others.find(|(other, _)| is_one_link(*other)) {
-            node.change("its address lies in another subnet, and a class chooses between the two, so both are one link");
+            node.change("the relay address is in another subnet and a class selects between the two, so they are \
+                 merged into one link");
             let joining = std::mem::take(&mut links[at]);
             chosen.add(other, &joining);
             links[other].extend(joining);
@@ -199,7 +201,7 @@ impl<'k> Conversion<'k> {
             on.for_each(|(_, scope)| {
                 scope.change_key(
                     "rapid-commit",
-                    format!("it is off on link {name}, since not all its subnets have it"),
+                    format!("disabled on link {name} because not all of its subnets enable it"),
                 )
             });
         }
@@ -214,7 +216,8 @@ impl<'k> Conversion<'k> {
         self.tables.push(table);
         self.tables.extend(names::of_link(subnets));
         if subnets.len() > 1 && subnets.iter().any(|subnet| is_guarded(&subnet.own()[..1])) {
-            first.scopes[0].change("a client that one subnet of its link does not admit is served from the others, which Kea does only if `relay` or `interface` chooses them");
+            first.scopes[0].change("a client rejected by one subnet on this link is served from the others, which Kea does \
+                 only if `relay` or `interface` selects them");
         }
         // Fixed leases have these where the link has no pool of their kind.
         let times = Lifetimes::of(&first.scopes);

@@ -38,9 +38,9 @@ use node::Node;
 /// The option that Kea always takes from relays.
 const ERP_LOCAL_DOMAIN: u16 = 65;
 
-const BY_HARDWARE: &str = "a host's hardware address is that which a relay tells (option 79), else that in the link-local address \
-    or the DUID. Kea looks into the DUID first, and also into Remote-Id and DOCSIS options. Run `leasehold shadow` to find clients \
-    for which that matters, and write their `duid` or `remote_id`";
+const BY_HARDWARE: &str = "Leasehold reads a client's hardware address from relay option 79, falling back to the link-local \
+     address or the DUID. Kea checks the DUID first, and also checks Remote-Id and DOCSIS options. Run \
+     `leasehold shadow` to find affected clients, and identify them by `duid` or `remote_id` instead";
 
 struct Conversion<'k> {
     server: &'k Node,
@@ -97,7 +97,7 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
     head.extend(classes.tables(server, &definitions));
     let rest = Some(comment(&root.take_comments())).filter(|rest| !rest.is_empty());
     let rest =
-        rest.map(|rest| format!("# Kea's file also had these comments:\n#\n{rest}")).unwrap_or_default();
+        rest.map(|rest| format!("# Other comments from the Kea configuration:\n#\n{rest}")).unwrap_or_default();
     head.append(&mut tables);
     head.push(relationship);
     let (text, hosts) = finish::texts(arguments, [&first, &rest], head, |at, why| hosts[at].leave_out(why));
@@ -116,7 +116,7 @@ fn server_of(root: &Node) -> Result<&Node, String> {
         if let node::Json::List(answers) = &root.value { answers.first().unwrap_or(root) } else { root };
     let server = top.get("arguments").unwrap_or(top).get("Dhcp6");
     server.ok_or_else(|| {
-        format!("{}: has no \"Dhcp6\": name the file of kea-dhcp6, not that of kea-dhcp4", root.file)
+        format!("{}: missing \"Dhcp6\"; specify the configuration file for kea-dhcp6, not kea-dhcp4", root.file)
     })
 }
 
@@ -127,7 +127,7 @@ impl Conversion<'_> {
         let key = "relay-supplied-options";
         let code = |text: &&str| {
             let code = text.parse().ok().or_else(|| Some(kea_names().find(|(name, _)| name == text)?.1));
-            code.or_else(|| self.server.get(key)?.refuse(format!("`{text}` is no known option")))
+            code.or_else(|| self.server.get(key)?.refuse(format!("unknown option `{text}`")))
         };
         let codes: Option<Vec<u16>> = self.server.texts(&[key]).iter().map(code).collect();
         if let Some(codes) = codes.filter(|codes| !codes.is_empty()) {
@@ -137,7 +137,7 @@ impl Conversion<'_> {
             if !barred.is_empty() {
                 self.server.change_key(
                     key,
-                    format!("relays may not supply {barred:?}, which the protocol itself uses"),
+                    format!("relays cannot supply options {barred:?}, which are reserved by the protocol"),
                 );
             }
             let codes: BTreeSet<u32> = codes.into_iter().chain([ERP_LOCAL_DOMAIN]).map(u32::from).collect();
@@ -160,7 +160,7 @@ impl Conversion<'_> {
         let pools = self.pools.iter().map(|(_, name)| name.clone()).collect();
         let duid = match &arguments.server_duid {
             Some(duid) => {
-                self.server.refuse_key("server-id", "--server-duid counts");
+                self.server.refuse_key("server-id", "overridden by --server-duid");
                 Some(duid.as_bytes().to_vec())
             }
             None => self.server.get("server-id").and_then(server_duid),
@@ -188,5 +188,5 @@ fn server_duid(node: &Node) -> Option<Vec<u8>> {
     };
     let whole =
         head.zip(node.text("identifier").and_then(values::binary)).map(|(head, rest)| [head, rest].concat());
-    whole.or_else(|| node.refuse("Kea made up a part of its DUID: give the whole by --server-duid"))
+    whole.or_else(|| node.refuse("Kea generated part of the DUID; pass the complete DUID with --server-duid"))
 }

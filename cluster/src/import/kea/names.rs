@@ -21,7 +21,7 @@ impl<'k> Names<'k> {
             if !fits {
                 scope.refuse_key(
                     "ddns-generated-prefix",
-                    "a prefix has at most 23 letters, digits and dashes: it is myhost",
+                    "the prefix is limited to 23 letters, digits and hyphens; `myhost` is used instead",
                 );
             }
             fits
@@ -29,7 +29,7 @@ impl<'k> Names<'k> {
         let mode = text("ddns-replace-client-name");
         if let Some(("always" | "when-not-present", scope)) = mode {
             scope
-                .change_key("ddns-replace-client-name", "a client that sends no Client FQDN is told no name");
+                .change_key("ddns-replace-client-name", "a client receives a name only if it sends the Client FQDN option");
         }
         Self {
             domain: text("ddns-qualifying-suffix").map(|(domain, _)| domain.trim_matches('.')),
@@ -58,7 +58,7 @@ pub(super) fn of_link(subnets: &[Subnet<'_>]) -> Option<Table> {
     let (first, others) = subnets.split_first()?;
     let names = Names::of(&first.scopes);
     for other in others.iter().filter(|other| Names::of(&other.scopes) != names) {
-        other.scopes[0].change("its clients are told names as those of the first subnet of its link");
+        other.scopes[0].change("the DNS name settings of the link's first subnet are used instead");
     }
     (names != Names::of(&first.scopes[first.own().len()..])).then(|| names.table("[link.names]"))
 }

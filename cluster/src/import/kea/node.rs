@@ -43,7 +43,7 @@ impl Node {
     pub(super) fn list(&self, key: &str) -> &[Self] {
         match self.get(key) {
             Some(Self { value: Json::List(items), .. }) => items,
-            Some(other) => other.refuse("it is no list").unwrap_or_default(),
+            Some(other) => other.refuse("expected a list").unwrap_or_default(),
             None => &[],
         }
     }
@@ -53,18 +53,18 @@ impl Node {
         self.judge(if found.is_some() {
             Verdict::Taken
         } else {
-            Verdict::LeftOut(format!("it is not {what}"))
+            Verdict::LeftOut(format!("expected {what}"))
         });
         found
     }
 
     /// The text under a key, unless it is empty. Like all that follow, it counts the parameter as taken.
     pub(super) fn text(&self, key: &str) -> Option<&str> {
-        self.get(key)?.scalar("a text", serde_json::Value::as_str).filter(|text| !text.is_empty())
+        self.get(key)?.scalar("a string", serde_json::Value::as_str).filter(|text| !text.is_empty())
     }
 
     pub(super) fn number(&self, key: &str) -> Option<u32> {
-        self.get(key)?.scalar("a whole number from 0 to 4294967295", |value| value.as_u64()?.try_into().ok())
+        self.get(key)?.scalar("an integer from 0 to 4294967295", |value| value.as_u64()?.try_into().ok())
     }
 
     pub(super) fn real(&self, key: &str) -> Option<f64> {
@@ -81,7 +81,7 @@ impl Node {
         for node in keys.iter().filter_map(|key| self.get(key)) {
             let items = if let Json::List(items) = &node.value { items } else { std::slice::from_ref(node) };
             for item in items {
-                let text = item.scalar("a text", serde_json::Value::as_str);
+                let text = item.scalar("a string", serde_json::Value::as_str);
                 node.judge(item.verdict().unwrap_or(Verdict::Taken));
                 texts.extend(text.filter(|text| !text.is_empty()));
             }

@@ -66,7 +66,7 @@ impl<'k> Definitions<'k> {
         let is_it =
             |node: &&'k Node| space(node) == TOP && self.of(node).is_ok_and(|known| known.code == PREFERENCE);
         let entry = self.entry(scope.list("option-data").iter().find(is_it)?)?;
-        entry.node.change("it is the key `preference`, and is sent in every Advertise");
+        entry.node.change("converted to the `preference` key, which is sent in every Advertise");
         entry.data.first().copied()
     }
 
@@ -80,10 +80,12 @@ impl<'k> Definitions<'k> {
 
     fn entry(&self, node: &'k Node) -> Option<Entry<'k>> {
         if node.flag("never-send") == Some(true) {
-            return node.refuse("an option cannot be held back: take it out of the wider place, and give it to those who need it");
+            return node.refuse("`never-send` is not supported; remove the option from the enclosing scope and set it only \
+                 where it is needed");
         }
         if !node.texts(&["client-classes"]).is_empty() {
-            return node.refuse("give this option to a class whose test has member(), and link() or pool()");
+            return node.refuse("`client-classes` on an option is not supported; set the option in a class whose test \
+                 combines member() with link() or pool()");
         }
         let definition = self.of(node).map_or_else(|why| node.refuse(why), Some)?;
         let space = space(node);
@@ -97,7 +99,7 @@ impl<'k> Definitions<'k> {
         let data = if node.flag("csv-format") == Some(false) || definition.types == ["binary"] {
             values::binary(text)
                 .map(|data| (data, false))
-                .ok_or_else(|| "its data are not hexadecimal".to_owned())
+                .ok_or_else(|| "`data` is not hexadecimal".to_owned())
         } else {
             values::encode(&definition.types, definition.is_array, text)
         };
@@ -105,7 +107,7 @@ impl<'k> Definitions<'k> {
         if has_more {
             node.change_key(
                 "data",
-                "it has more values than its type, and as in Kea the last ones are not sent",
+                "more values than the option type allows; the extra values are ignored, as in Kea",
             );
         }
         Some(Entry { node, space, definition, data, is_forced: node.flag("always-send") == Some(true) })
@@ -117,14 +119,15 @@ impl<'k> Definitions<'k> {
             let (node, code) = (entry.node, entry.definition.code);
             if entry.space != TOP {
                 if !entries.iter().any(|outer| outer.definition.encloses == Some(entry.space)) {
-                    node.leave_out(format!("no option in this list encloses the space {}", entry.space));
+                    node.leave_out(format!("no option in this list encapsulates space {}", entry.space));
                 }
                 continue;
             }
             if code == PREFERENCE {
                 if node.verdict().is_none() {
                     node.leave_out(
-                        "only the server and classes have a `preference`: make a class with link()",
+                        "`preference` can be set only for the server or a class; define a class that tests \
+                         link()",
                     );
                 }
                 continue;
@@ -140,10 +143,11 @@ impl<'k> Definitions<'k> {
                 let option = DhcpOption { code: code.into(), data, forced: entry.is_forced };
                 let is_second = options.iter().any(|other| key(other) == key(&option));
                 if is_second && (key(&option).1.is_some() || !self.dictionary.is_repeatable(code)) {
-                    node.leave_out("the list has this option already");
+                    node.leave_out("duplicate option in this list");
                 } else if !option.forced && !is_requestable(code) {
                     node.leave_out(
-                        "no client may ask for it: write it into `options` and `force` if all are to get it",
+                        "clients cannot request this option; to send it to all clients, add it to `options` \
+                         and `force`",
                     );
                 } else {
                     options.extend(self.checked(option, node));
@@ -168,11 +172,12 @@ impl<'k> Definitions<'k> {
                 let octets = if entry.space == TOP {
                     (0, entry.data[4..].to_vec())
                 } else {
-                    entry.node.change("a client that asks for option 17 gets all options of this vendor");
+                    entry.node.change("a client that requests option 17 receives all of this vendor's options");
                     if entry.is_forced {
                         entry.node.change_key(
                             "always-send",
-                            "all clients get this vendor's options, not only those that name the vendor",
+                            "this vendor's options are sent to all clients, including those that do not \
+                             identify the vendor",
                         );
                     }
                     (entry.definition.code, wrapped(entry, entries, &mut (DATA_LEN_MAX + 1)))

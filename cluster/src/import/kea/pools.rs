@@ -72,14 +72,15 @@ impl<'k> Conversion<'k> {
         for scope in
             subnet.scopes[..inherited_len].iter().filter(|scope| !scope.list("option-data").is_empty())
         {
-            scope.change("its link has other subnets too, so its options go only to its hosts and to clients with a lease of its pools");
+            scope.change("the link has several subnets, so this subnet's options are sent only to its reserved hosts \
+                 and to clients with a lease from its pools");
         }
     }
 
     pub(super) fn idle_pool(&mut self, link: &str, subnet: &Subnet<'k>, place: usize) {
         let name = self.pool_names.give(&format!("{link}-idle"));
         let table = Table::idle_pool(&name, link, subnet.prefix, place);
-        subnet.scopes[0].change(format!("it has no pool, and gets {name}, which leases nothing"));
+        subnet.scopes[0].change(format!("the subnet has no pool; added placeholder pool {name}, which assigns no leases"));
         self.tables.push(table);
         self.pools.push((true, name));
     }
@@ -113,7 +114,7 @@ fn addresses(pool: &Node, table: &mut Table) -> Result<(), &'static str> {
     let ours = span.or_else(|| Some(values::prefix(text)?.to_string()));
     table.set_with(
         "addresses",
-        ours.ok_or("`pool` is neither a prefix nor FIRST - LAST")?,
+        ours.ok_or("invalid `pool`: expected a prefix or FIRST - LAST")?,
         pool.comments_of("pool"),
     );
     Ok(())
@@ -121,11 +122,11 @@ fn addresses(pool: &Node, table: &mut Table) -> Result<(), &'static str> {
 
 fn prefixes(pool: &Node, table: &mut Table) -> Result<(), &'static str> {
     let prefix =
-        prefix_under(pool, "prefix", "prefix-len").ok_or("`prefix` and `prefix-len` are no prefix")?;
+        prefix_under(pool, "prefix", "prefix-len").ok_or("missing or invalid `prefix` or `prefix-len`")?;
     let length = pool
         .number("delegated-len")
         .filter(|bits| *bits <= 128)
-        .ok_or("it lacks a `delegated-len` up to 128")?;
+        .ok_or("`delegated-len` is missing or exceeds 128")?;
     table.set_with("prefixes", prefix.to_string(), pool.comments_of("prefix"));
     table.set_with("delegated_length", length, pool.comments_of("delegated-len"));
     if let Some(excluded) =
@@ -134,10 +135,10 @@ fn prefixes(pool: &Node, table: &mut Table) -> Result<(), &'static str> {
         // Kea too takes only the bits that follow the delegated prefix.
         let inside = excluded.bits() & u128::MAX.checked_shr(length).unwrap_or(0);
         let number = i64::try_from(inside >> (128 - excluded.len_bits()))
-            .map_err(|_| "its excluded prefix is too long")?;
+            .map_err(|_| "the excluded prefix is too long")?;
         table.set_with("exclude_length", excluded.len_bits(), pool.comments_of("excluded-prefix"));
         table.set("exclude_subnet", number);
-        pool.change_key("excluded-prefix", "only clients that ask for option 67 get prefixes of this pool");
+        pool.change_key("excluded-prefix", "only clients that request option 67 get prefixes from this pool");
     }
     Ok(())
 }

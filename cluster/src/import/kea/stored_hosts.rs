@@ -22,7 +22,7 @@ pub(super) fn add(root: &mut Node) -> Result<(), String> {
     for node in server.get("hosts-database").into_iter().chain(server.list("hosts-databases")) {
         let Some(database) = Database::of(node) else { continue };
         let (name, hosts) = (Rc::from(format!("{}, host_id", database.name())), read(&database)?);
-        node.change(format!("its {} hosts for DHCPv6 are in the CSV file", hosts.len()));
+        node.change(format!("read {} DHCPv6 host reservations for the CSV file", hosts.len()));
         for (id, (subnet, host)) in hosts {
             by_subnet.entry(subnet).or_default().push(node_of(host, &name, id));
         }
@@ -32,7 +32,7 @@ pub(super) fn add(root: &mut Node) -> Result<(), String> {
         places.filter_map(|(id, node)| Some((std::ptr::from_ref(node), by_subnet.remove(&id)?))).collect();
     // Those of a subnet that the file lacks are global ones that count as left out.
     for (id, hosts) in by_subnet {
-        hosts.iter().for_each(|host| host.leave_out(format!("the file has no subnet {id}")));
+        hosts.iter().for_each(|host| host.leave_out(format!("subnet {id} is not in the Kea configuration")));
         places.entry(std::ptr::from_ref(server)).or_default().extend(hosts);
     }
     put(root, &mut places);

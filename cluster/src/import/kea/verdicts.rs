@@ -7,62 +7,65 @@ use crate::import::report::{Entry, Judged, Verdict};
 const LEFT_OUT: &[(&str, &str)] = &[
     (
         "interfaces-config",
-        "list the interfaces in each frontend's file, with `relays = true` where relays are heard",
+        "list the interfaces in each frontend's node file, with `relays = true` on those that receive \
+         relayed messages",
     ),
-    ("lease-database data-directory", "the store keeps the leases: `leasehold import leases` brings them"),
-    ("hosts-database hosts-databases", "the hosts in a database are read only with --hosts FILE"),
+    ("lease-database data-directory", "leases are kept in the store; import them with `leasehold import leases`"),
+    ("hosts-database hosts-databases", "pass --hosts FILE to convert the host reservations in a database"),
     (
         "config-control server-tag",
-        "what a database adds to the configuration is not read: import the output of Kea's config-write",
+        "the configuration backend is not read; import the output of Kea's config-write command instead",
     ),
     (
         "expired-leases-processing",
-        "the store ends leases by itself; `affinity` of a pool keeps them for their clients",
+        "the store expires leases automatically; use a pool's `affinity` to hold expired leases for \
+         returning clients",
     ),
-    ("control-socket control-sockets Control-agent", "`leasehold admin` talks to the store"),
-    ("loggers Logging", "the log is set in each node's file"),
-    ("statistic-default-*", "each node has [metrics] for Prometheus"),
+    ("control-socket control-sockets Control-agent", "use `leasehold admin` instead"),
+    ("loggers Logging", "configure [log] in each node file"),
+    ("statistic-default-*", "configure [metrics] in each node file to export Prometheus metrics"),
     (
         "multi-threading dhcp-queue-control parked-packet-limit reservations-lookup-first",
-        "it tunes Kea's inner workings",
+        "Kea-specific tuning parameter",
     ),
-    ("sanity-checks", "the store checks every lease"),
+    ("sanity-checks", "the store always validates leases"),
     (
         "dhcp-ddns ddns-* DhcpDdns",
-        "for DNS updates, write `update` in [names], and a [[zone]] for each domain of D2",
+        "to enable DNS updates, set `update` in [names] and add a [[zone]] for each D2 domain",
     ),
-    ("hostname-char-*", "a client's name loses all but letters, digits and dashes"),
-    ("dhcp4o6-port Dhcp4", "Leasehold serves no DHCPv4"),
+    ("hostname-char-*", "client names are always restricted to letters, digits and hyphens"),
+    ("dhcp4o6-port Dhcp4", "DHCPv4 is not supported"),
     ("adaptive-lease-time-threshold", "lifetimes do not shrink as a pool fills"),
     (
         "min-preferred-lifetime max-preferred-lifetime min-valid-lifetime max-valid-lifetime",
-        "the lifetimes that clients wish for are not followed",
+        "lifetimes requested by clients are ignored",
     ),
-    ("store-extended-info", "what relays say is always kept with a lease"),
+    ("store-extended-info", "relay information is always stored with the lease"),
     (
         "mac-sources",
-        "a hardware address is that which a relay tells, else that in the link-local address or the DUID",
+        "the hardware address is always read from the relay message, falling back to the link-local address \
+         or the DUID",
     ),
-    ("host-reservation-identifiers", "hosts are always found by DUID and by hardware address"),
-    ("reservations-out-of-pool", "a fixed address may always lie inside a pool or outside"),
-    ("early-global-reservations-lookup", "a client's host is always known before its classes"),
-    ("ip-reservations-unique", "an address belongs to one host"),
+    ("host-reservation-identifiers", "reservations are always looked up by both DUID and hardware address"),
+    ("reservations-out-of-pool", "reserved addresses are always allowed both inside and outside pools"),
+    ("early-global-reservations-lookup", "reservations are always looked up before classes are evaluated"),
+    ("ip-reservations-unique", "an address can be reserved for only one host"),
     ("compatibility", "options that the server does not need never cause a message to be dropped"),
-    ("template-test", "no classes are spawned: for limits of a port, see [limits]"),
-    ("excluded-prefixes", "only pools exclude a part of their prefixes, by `exclude_length`"),
-    ("pool-id metadata", "it only names something inside Kea"),
-    ("user-context", "only its `comment` is kept. Limits of Kea's hook go into [limits], by hand"),
+    ("template-test", "template classes are not supported; use [limits] for per-port limits"),
+    ("excluded-prefixes", "prefix exclusion is supported only on pools, with `exclude_length`"),
+    ("pool-id metadata", "used only internally by Kea"),
+    ("user-context", "only `comment` is kept; copy any settings for Kea's limits hook to [limits] manually"),
 ];
 
 /// Parts of the file names of hook libraries, and what stands in their place.
 const HOOKS: &[(&str, &str)] = &[
-    ("libdhcp_ha", "the two frontends of the relationship replace each other"),
-    ("_cmds", "`leasehold admin` has such commands"),
-    ("lease_query", "write [leasequery] in each frontend's file"),
-    ("legal_log", "store nodes keep a [history]"),
-    ("limits", "write [limits] for links and classes"),
-    ("flex_id", "a host can be known by `interface_id`, `remote_id` or `subscriber_id`"),
-    ("sql", "the store keeps leases and hosts"),
+    ("libdhcp_ha", "failover between the relationship's two frontends is built in"),
+    ("_cmds", "use the equivalent `leasehold admin` commands"),
+    ("lease_query", "configure [leasequery] in each frontend's node file"),
+    ("legal_log", "configure [history] on the store nodes"),
+    ("limits", "configure [limits] for links and classes"),
+    ("flex_id", "reservations can match on `interface_id`, `remote_id` or `subscriber_id`"),
+    ("sql", "leases and host reservations are kept in the store"),
 ];
 
 /// Appends the verdict on each parameter in a value. `path` ends in `key`.
@@ -95,7 +98,7 @@ pub(super) fn collect(node: &Node, key: &str, path: &str, entries: &mut Vec<Entr
     match verdict {
         Some(Verdict::Taken) | None if !inside.is_empty() => {}
         Some(verdict) => add(verdict),
-        None => add(Verdict::LeftOut("Leasehold knows no such parameter in this place".to_owned())),
+        None => add(Verdict::LeftOut("unknown parameter, or not supported in this scope".to_owned())),
     }
     for (key, path, node) in inside {
         collect(node, key, &path, entries);
@@ -106,7 +109,7 @@ fn reason(node: &Node, key: &str) -> Option<&'static str> {
     if key == "hooks-libraries" && matches!(node.value, Json::Map(_)) {
         let library = node.text("library").unwrap_or_default();
         let known = HOOKS.iter().find(|(part, _)| library.contains(part));
-        return Some(known.map_or("Leasehold loads no hook libraries", |(_, instead)| instead));
+        return Some(known.map_or("hook libraries are not supported", |(_, instead)| instead));
     }
     let is = |name: &str| name.strip_suffix('*').map_or(name == key, |begin| key.starts_with(begin));
     LEFT_OUT.iter().find(|(names, _)| names.split(' ').any(is)).map(|(_, why)| *why)

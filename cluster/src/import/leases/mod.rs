@@ -26,15 +26,19 @@ const TOLD_MAX: usize = 10;
 
 #[derive(Args, Debug)]
 pub(super) struct Arguments {
-    /// kea-leases6.csv, dhcpd6.leases, or kea-dhcp6.conf, which says where Kea has its leases.
+    /// Lease file (kea-leases6.csv or dhcpd6.leases), or kea-dhcp6.conf.
+    ///
+    /// With kea-dhcp6.conf, the leases are read from the file or database that it configures.
     file: PathBuf,
-    /// Say what would become of the leases, and change nothing.
+    /// Show what would be imported without changing anything.
     #[arg(long)]
     dry_run: bool,
-    /// Take a lease also if a frontend has given its address to another client, which then loses it.
+    /// Replace conflicting leases.
+    ///
+    /// If a frontend has assigned an imported address to another client, that client loses its lease.
     #[arg(long)]
     replace: bool,
-    /// How to print.
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Table)]
     output: Output,
     #[command(flatten)]
@@ -65,11 +69,11 @@ struct Refusal {
 /// Reads a DUID, or the file that has it.
 pub(super) fn server_duid(text: &str) -> Result<Duid, String> {
     if !Path::new(text).exists() {
-        return parse_duid(text).map_err(|why| format!("there is no such file, and it is no DUID: {why}"));
+        return parse_duid(text).map_err(|why| format!("neither an existing file nor a valid DUID: {why}"));
     }
     parse_duid(&read_text(Path::new(text))?).or_else(|_| {
         let duid = Found::read(Path::new(text)).ok().and_then(|found| Duid::new(&found.server_duid?).ok());
-        duid.ok_or_else(|| "the file has no server DUID: name kea-dhcp6-serverid or dhcpd6.leases".to_owned())
+        duid.ok_or_else(|| "no server DUID found in the file; specify kea-dhcp6-serverid or dhcpd6.leases".to_owned())
     })
 }
 
@@ -92,8 +96,8 @@ async fn send(arguments: &Arguments, access: &StoreAccess, found: &Found) -> Res
     let is_ours = |duid: &&Vec<u8>| network.relationships.iter().any(|ours| ours.server_duid == **duid);
     if let Some(duid) = found.server_duid.as_ref().filter(|duid| !is_ours(duid)) {
         output::tell(format_args!(
-            "warning: these clients know their server by another DUID, and get no answer until they rebind. Write \
-             server_duid = \"{}\" into the [[relationship]]",
+            "warning: these leases were assigned under a different server DUID, so their clients will get \
+             no response until they rebind; set server_duid = \"{}\" in the [[relationship]]",
             crate::admin::hex(duid)
         ));
     }
@@ -124,7 +128,7 @@ async fn send(arguments: &Arguments, access: &StoreAccess, found: &Found) -> Res
         let request = v1::ImportLeasesRequest { leases, replace, dry_run };
         let answer = access.call(async |mut store| store.import_leases(request.clone()).await).await;
         if answer.is_err() && summary.taken > 0 && !dry_run {
-            output::tell(format_args!("{} leases went in. Import again for the rest.", summary.taken));
+            output::tell(format_args!("{} leases were imported before the error. Run the import again to add the rest.", summary.taken));
         }
         for ((at, lease), result) in origins.iter().zip(answer?.results) {
             match result.change() {
@@ -149,16 +153,16 @@ async fn send(arguments: &Arguments, access: &StoreAccess, found: &Found) -> Res
 impl Summary {
     fn text(&self) -> String {
         let others = [
-            (self.known, "in the store already"),
-            (self.fixed, "kept by their hosts"),
+            (self.known, "already in the store"),
+            (self.fixed, "covered by host reservations"),
             (
                 self.perhaps_fixed,
-                "reserved for hosts of which only a relay can tell whether they are their clients",
+                "possibly covered by host reservations (relay data is needed to match the client)",
             ),
-            (self.ended, "over"),
+            (self.ended, "expired or released"),
             (self.withdrawn, "ended since an earlier import"),
-            (self.not_leased, "temporary or registered, and left out"),
-            (self.refused.len() as u64, "refused"),
+            (self.not_leased, "skipped (temporary or registered)"),
+            (self.refused.len() as u64, "rejected"),
         ];
         let others: String = others
             .iter()
@@ -166,7 +170,7 @@ impl Summary {
             .map(|(count, what)| format!(", {count} {what}"))
             .collect();
         let sources: Vec<&str> = self.sources.iter().map(|source| source.trim_end_matches(", row")).collect();
-        let taken = if self.dry_run { "would be taken" } else { "taken" };
+        let taken = if self.dry_run { "would be imported" } else { "imported" };
         format!("Read {}.\nLeases: {} {taken}{others}.", sources.join(", "), self.taken)
     }
 
@@ -183,7 +187,7 @@ impl Summary {
             }
         }
         if lines.len() < self.refused.len() {
-            lines.push(format!("and {} more: --output json lists all", self.refused.len() - lines.len()));
+            lines.push(format!("and {} more; use --output json to list them all", self.refused.len() - lines.len()));
         }
         lines.join("\n")
     }

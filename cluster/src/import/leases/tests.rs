@@ -49,7 +49,7 @@ fn later_rows_and_later_files_replace_earlier_ones() {
         sent(&found),
         ["::1 000302 7 600", "::4 000000 0 600 declined", "2001:db8::/56 000305 4294967295 4294967295"]
     );
-    assert!(matches!(&found.unread[..], [((2, 6), why)] if why.contains("cut off")), "{:?}", found.unread);
+    assert!(matches!(&found.unread[..], [((2, 6), why)] if why.contains("truncated")), "{:?}", found.unread);
     files.push(("l.csv.completed", HEADER.as_bytes()));
     assert_eq!(sent(&read(&files).unwrap()).len(), 2, "it has all that .1 and .2 had");
 }
@@ -65,7 +65,7 @@ fn a_file_that_a_spreadsheet_saved_is_read_and_a_rounded_number_is_refused() {
         assert_eq!(sent(&read(&[("l.csv", octets)]).unwrap()), ["::1 000301 7 600"]);
     }
     assert_eq!(read(&[("l.csv", plain.replace("1600", "1.6E+03").as_bytes())]).unwrap().unread.len(), 1);
-    assert!(read(&[("l.csv", b"address,hwaddr,client_id\n")]).unwrap_err().contains("no column `duid`"));
+    assert!(read(&[("l.csv", b"address,hwaddr,client_id\n")]).unwrap_err().contains("missing column `duid`"));
 }
 
 #[test]

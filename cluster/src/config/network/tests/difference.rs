@@ -43,10 +43,10 @@ fn a_change_is_told_by_link_pool_relationship_and_option() {
             "option site.up true → false",
             "option sol_max_rt 3600 → none",
             "option vendor_options.4491.32 tftp → http",
-            "auto: frontends: fe-d added, fe-b taken out",
-            "class phones: vendor class: 9:Printer added, 9:Phone taken out",
+            "auto: frontends: fe-d added, fe-b removed",
+            "class phones: vendor class: 9:Printer added, 9:Phone removed",
             "pool lan-na: option aftr_name pool.example.net → other.example.net",
-            "relationship main: pools: now lan-pd, lan-na",
+            "relationship main: pools: changed to lan-pd, lan-na",
         ]
     );
 }
@@ -64,11 +64,11 @@ fn what_comes_and_goes_is_told_by_name_and_so_is_an_order_that_counts() {
             ("[link.limits]\nleases_per_client = \"unlimited\"\n", "[link.limits]\n"),
         ]),
         [
-            "definition of option 9.acs_url: new",
-            "host printer: taken out",
+            "option definition 9.acs_url: new",
+            "host printer: removed",
             "host scanner: new",
             "link lan: limits leases per client unlimited → none",
-            "link wan: select: { interface_id = \"wan\", remote_id = \"9:x\" } taken out",
+            "link wan: select: { interface_id = \"wan\", remote_id = \"9:x\" } removed",
         ]
     );
     let first = "[[class]]\nname = \"first\"\narchitecture = 5\n";
@@ -79,7 +79,7 @@ fn what_comes_and_goes_is_told_by_name_and_so_is_an_order_that_counts() {
     let [old, new] = networks.map(|text| read(&text).network);
     assert_eq!(
         differences(&old, &new),
-        ["class: they stand in another order, and the first one that fits counts"]
+        ["class: order changed (the first match takes precedence)"]
     );
 }
 
@@ -115,7 +115,7 @@ fn a_pool_that_takes_the_place_of_another_is_told_with_its_addresses() {
         },
     );
     let lines = differences(&old, &in_place_of(old.to_wire(), new).unwrap());
-    for begin in ["pool wan-na: taken out (2001:db8:", "pool uplink: new (2001:db8:"] {
+    for begin in ["pool wan-na: removed (2001:db8:", "pool uplink: new (2001:db8:"] {
         assert!(lines.iter().any(|line| line.starts_with(begin)), "{lines:?}");
     }
 }
@@ -124,6 +124,6 @@ fn a_pool_that_takes_the_place_of_another_is_told_with_its_addresses() {
 fn a_host_is_told_key_by_key() {
     assert_eq!(
         said(&[("2001:db8:2::9", "2001:db8:2::a")]),
-        ["host router: addresses: 2001:db8:2::a added, 2001:db8:2::9 taken out"]
+        ["host router: addresses: 2001:db8:2::a added, 2001:db8:2::9 removed"]
     );
 }

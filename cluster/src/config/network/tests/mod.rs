@@ -121,7 +121,7 @@ fn errors_of_options_point_at_their_line() {
         "n.toml:2: options.dns_servers: item 2: `dns` is not an IPv6 address
 n.toml:3: options.wpad: is not a known option: define it by [[option]], or write it under `raw` by its code
 n.toml:4: options.sol_max_rt: must be from 60 to 86400
-n.toml:5: options.captive_portal: no option has a number with a point in its value
+n.toml:5: options.captive_portal: an option value cannot contain a floating-point number
 n.toml:7: options.raw.23: option 23: item 1: ends too early
 n.toml:8: options.raw.1: option 1: cannot be configured: identifiers: see `server_duid`
 n.toml:9: options.raw.x: `x` is not an option code"
@@ -129,7 +129,7 @@ n.toml:9: options.raw.x: `x` is not an option code"
     let text = format!("[options]\nforce = [\"aftr_name\"]\nvendor_class = {{ 9 = [\"a\"] }}\n{LEAST}");
     assert_eq!(
         errors(&text),
-        "n.toml:2: options.force: `aftr_name` has no value here, where it is to be forced
+        "n.toml:2: options.force: cannot force `aftr_name` because it is not set in this table
 n.toml:3: options.vendor_class: nobody may ask for `vendor_class.9`: list it in `force`, or it is never sent"
     );
     let text =
@@ -148,7 +148,7 @@ fn errors_inside_the_values_of_options_point_at_their_line() {
         errors(&text),
         "n.toml:3: options.vendor_options: 09: is not an enterprise number
 n.toml:6: options.dns_servers: item 2: `dns` is not an IPv6 address
-n.toml:12: options.encrypted_dns: item 2: priority: -1 is not a whole number from 0 on
+n.toml:12: options.encrypted_dns: item 2: priority: -1 is not an unsigned integer
 n.toml:18: options.raw.250: item 2: value: item 2: must be from 0 to 255"
     );
     let text = text.replace("-1", "70000").replace("name = \"a\"\n[options.raw]", "[options.raw]");
@@ -237,18 +237,18 @@ fn errors_of_what_tells_clients_apart_point_at_their_line() {
     );
     assert_eq!(
         errors(&text),
-        "n.toml:3: class[1].vendor_class: `Phone` has no enterprise number in front: write NUMBER:TEXT or NUMBER:0x0102
-n.toml:4: class[1].link_layer: `5g` is not a link-layer address: write 52:54:00:12:34:56, or TYPE/ADDRESS
-n.toml:5: class[1].architecture: must be whole numbers from 0 to 65535
+        "n.toml:3: class[1].vendor_class: `Phone` does not start with an enterprise number; use the form NUMBER:TEXT or NUMBER:0x0102
+n.toml:4: class[1].link_layer: `5g` is not a link-layer address; use the form 52:54:00:12:34:56 or TYPE/ADDRESS
+n.toml:5: class[1].architecture: must be integers from 0 to 65535
 n.toml:6: class[1].relay: `fe-a` is not an IPv6 address
-n.toml:7: class[1].user_class: must be an array, as [\"…\", \"…\"], not a whole number
-n.toml:9: server.relays: 2001:db8::1 has bits set past its length of 32: write the prefix with these bits zero
+n.toml:7: class[1].user_class: must be an array ([\"…\", \"…\"]), not an integer
+n.toml:9: server.relays: 2001:db8::1 has bits set past its length of 32; set those bits to zero
 n.toml:10: server.answer_octets: must be from 1280 to 1500, not 100"
     );
     let text = format!("[[class]]\nname = \"c\"\narchitecture = []\n{LEAST}");
     assert_eq!(
         errors(&text),
-        "n.toml:3: class[1].architecture: has no value, which no client has: leave it out"
+        "n.toml:3: class[1].architecture: an empty list matches no client; add a value or omit the key"
     );
 }
 
@@ -262,13 +262,13 @@ fn errors_of_links_pools_and_relationships_point_at_their_line() {
     assert_eq!(
         errors(text),
         "n.toml:4: link[1].classes: there is no class `gone`
-n.toml:5: link[1].select[1].relay: is missing: write one of relay, relay_id, interface_id, remote_id and subscriber_id
-n.toml:7: link[1].limits.leases_per_client: must be a whole number from 1 to 4294967294, or \"unlimited\", not 0
-n.toml:8: link[1].limits.messages_per_port: must be a whole number from 1 to 4294967294, or \"unlimited\", not \"many\"
-n.toml:13: pool[1].exclude_subnet: means nothing without `exclude_length`
-n.toml:14: pool[1].allocator: `random` is neither `hashed` nor `in-order`
+n.toml:5: link[1].select[1].relay: missing; specify at least one of relay, relay_id, interface_id, remote_id and subscriber_id
+n.toml:7: link[1].limits.leases_per_client: must be an integer from 1 to 4294967294, or \"unlimited\", not 0
+n.toml:8: link[1].limits.messages_per_port: must be an integer from 1 to 4294967294, or \"unlimited\", not \"many\"
+n.toml:13: pool[1].exclude_subnet: requires `exclude_length`
+n.toml:14: pool[1].allocator: invalid value `random`: expected `hashed` or `in-order`
 n.toml:19: relationship[1].preference: must be from 0 to 255, not 256
-n.toml:20: relationship[1].server_duid.type: `xy` is no type of DUID: write llt, ll, en or uuid"
+n.toml:20: relationship[1].server_duid.type: invalid DUID type `xy`: expected llt, ll, en or uuid"
     );
     let two = "[[relationship]]\nname = \"a\"\nprimary = \"fe-a\"\nserver_duid = \"00:03:00:01:0a\"\n";
     let text = format!("{two}{}{LEAST}", two.replace("\"a\"", "\"b\""));

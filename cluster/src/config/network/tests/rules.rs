@@ -9,9 +9,9 @@ fn sec_04_an_empty_list_of_who_is_let_in_is_refused_since_it_would_let_everybody
                 [auto]\nfrontends = [\"fe-a\"]\n";
     assert_eq!(
         errors(text),
-        "n.toml:2: server.relays: is empty: leave it out for all
-n.toml:6: link[1].classes: is empty: leave it out for all
-n.toml:11: pool[1].classes: is empty: leave it out for all"
+        "n.toml:2: server.relays: must not be empty; omit the key to allow all
+n.toml:6: link[1].classes: must not be empty; omit the key to allow all
+n.toml:11: pool[1].classes: must not be empty; omit the key to allow all"
     );
 }
 
@@ -64,7 +64,7 @@ fn sv_176_relays_may_supply_what_is_listed_or_nothing_and_errors_name_the_table(
     let server = |codes: &str| format!("[server]\nrelay_supplied = {codes}\n{LEAST}");
     assert_eq!(
         errors(&server("[70000]")),
-        "n.toml:2: server.relay_supplied: must be whole numbers from 1 to 65535"
+        "n.toml:2: server.relay_supplied: must be integers from 1 to 65535"
     );
     let found = errors(&server("[1, 65]"));
     assert!(found.starts_with("n.toml:2: server.relay_supplied: 1 is not a relay's"), "{found}");
@@ -84,7 +84,7 @@ fn lifetimes_that_no_pool_takes_are_warned_of() {
         let shown = network_toml(&read(&file).network).unwrap();
         assert_eq!(told(&file) + &told(&shown), "");
         let said = told(&shown.replace("valid = \"3d\"", "valid = \"4d\""));
-        assert!(said.contains(&format!("warning: {path}.valid: is taken by no pool")), "{said}");
+        assert!(said.contains(&format!("warning: {path}.valid: has no effect because every pool")), "{said}");
     }
 }
 
@@ -100,7 +100,7 @@ fn no_error_is_told_twice() {
 fn a_slip_in_a_host_is_one_error_at_its_key() {
     for (keys, error) in [
         ("link_layer = 'zz'", "link_layer: `zz` is not"),
-        ("addresses = '2001:db8:1::9/64'\ninterface_id = 'p'", "addresses: `2001:db8:1::9/64` has a length"),
+        ("addresses = '2001:db8:1::9/64'\ninterface_id = 'p'", "addresses: `2001:db8:1::9/64` has a prefix length"),
         ("addresses = '2001:db8:2::9'\ninterface_id = 'p'", "addresses: 2001:db8:2::9 is in none"),
     ] {
         let said = errors(&format!("[[host]]\nname = 'h'\n{keys}\n{LEAST}"));
@@ -113,7 +113,7 @@ fn a_class_without_a_test_is_warned_of_unless_a_host_lists_it() {
     let told = |host| {
         NetworkConfig::check_text("n", &format!("[[class]]\nname = 'c'\n{host}{LEAST}")).unwrap().warnings
     };
-    assert!(told("")[0].message.starts_with("has no test"));
+    assert!(told("")[0].message.starts_with("the class has no test"));
     assert_eq!(told("[[host]]\nname = 'h'\ninterface_id = 'p'\nclasses = ['c']\n"), []);
 }
 
@@ -127,7 +127,7 @@ fn sv_157_a_class_with_an_expression_reads_back_and_its_mistakes_have_their_line
     assert_eq!(read(&written).network.to_wire(), config.network.to_wire(), "{written}");
     assert_eq!(config.network.classes[0].preference, Some(0));
     for (rest, words) in [
-        ("test = \" \"", "n.toml:3: class[1].test: is empty"),
+        ("test = \" \"", "n.toml:3: class[1].test: must not be empty"),
         ("test = \"known or\"", "n.toml:3: class[1].test: at its end"),
         ("test = \"member('c')\"", "no class `c` stands before this one"),
         ("test = \"link('wan') or pool('p')\"", "n.toml:3: class[1].test: there is no link `wan`"),

@@ -44,8 +44,8 @@ const TABLES: [(&str, &str); 23] = [
 /// The keys that a table of the file may have, taken from the reader's own error message.
 fn known_keys(table: &str) -> BTreeSet<String> {
     let said = errors(&format!("{table}\nno_such_key = 1\n"));
-    let line = said.lines().find(|line| line.contains("no_such_key: is not a known key")).expect(&said);
-    let (_, known) = line.split_once("known are").expect("a list");
+    let line = said.lines().find(|line| line.contains("no_such_key: unknown key")).expect(&said);
+    let (_, known) = line.split_once("valid keys:").expect("a list");
     known.split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }
 
