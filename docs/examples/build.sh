@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Makes the examples ready in a folder, with Debian's packages: ./drain, and leases.py with its modules.
-# Usage: docs/examples/build.sh FOLDER
+# Builds drain and the modules for leases.py in DIRECTORY, using Debian's packages.
+# Usage: docs/examples/build.sh DIRECTORY
 set -euo pipefail
 here=$(dirname "$(realpath "$0")")
 out=$(realpath -m "$1")
@@ -10,7 +10,7 @@ cd "$here/../../proto/proto"
 cp "$here/leases.py" "$out"
 protoc --python_out="$out" --grpc_out="$out" --plugin=protoc-gen-grpc="$(command -v grpc_python_plugin)" leasehold/v1/*.proto
 
-# The files name no Go package, so that each user can choose one.
+# The .proto files do not set go_package, so choose an import path here.
 package=$(printf 'M%s=example.org/leasehold/v1,' leasehold/v1/*.proto)
 protoc --go_out="${package%,}:$out/go/src" --go-grpc_out="${package%,}:$out/go/src" leasehold/v1/*.proto
 GO111MODULE=off GOPATH="$out/go:/usr/share/gocode" go build -o "$out/drain" "$here/drain.go"

@@ -1,4 +1,4 @@
-// Drains a frontend, and waits until the journal says that its partner serves alone.
+// Drains a frontend and waits for the event that confirms its partner has taken over.
 //
 // Usage: drain CA CERT KEY HOST:PORT FRONTEND
 package main
@@ -27,11 +27,11 @@ func must[T any](value T, err error) T {
 }
 
 func connect(address string) v1.AdminClient {
-	authority := x509.NewCertPool()
-	authority.AppendCertsFromPEM(must(os.ReadFile(os.Args[1])))
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(must(os.ReadFile(os.Args[1])))
 	own := must(tls.LoadX509KeyPair(os.Args[2], os.Args[3]))
-	// Every store node's certificate has this host name.
-	config := &tls.Config{RootCAs: authority, Certificates: []tls.Certificate{own}, ServerName: "leasehold-store"}
+	// Every store node's certificate includes this host name.
+	config := &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{own}, ServerName: "leasehold-store"}
 	return v1.NewAdminClient(must(grpc.Dial(address, grpc.WithTransportCredentials(credentials.NewTLS(config)))))
 }
 
@@ -42,7 +42,7 @@ func main() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 
-	// A node that does not lead names the one that does.
+	// A follower returns the leader's address in the response metadata.
 	admin := connect(os.Args[4])
 	var header, trailer metadata.MD
 	_, err := admin.Status(ctx, &v1.StatusRequest{}, grpc.Header(&header), grpc.Trailer(&trailer))
@@ -52,12 +52,12 @@ func main() {
 		log.Fatal(err)
 	}
 
-	// The first piece shows that the watch has begun, so no later event is missed.
+	// Wait for the first message of the watch before draining, so that no event is missed.
 	events := must(admin.WatchEvents(ctx, &v1.WatchEventsRequest{}))
 	must(events.Recv())
-	answer := must(admin.DrainFrontend(ctx, &v1.DrainFrontendRequest{Frontend: os.Args[5], On: true}))
-	if !answer.Changed {
-		fmt.Println("it was drained already")
+	response := must(admin.DrainFrontend(ctx, &v1.DrainFrontendRequest{Frontend: os.Args[5], On: true}))
+	if !response.Changed {
+		fmt.Println("the frontend is already drained")
 		return
 	}
 	for {

@@ -8,11 +8,11 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-# Area, number and disposition of each id in the tables of docs/requirements.md. `replaced`: the last column names another
+# Area, number and disposition of each id in the tables of tests/requirements.md. `replaced`: the last column names another
 # mechanism that serves it here, and the test shows that.
 ids=$(awk -F ' *[|] *' '/^## Other ids/ { exit }
-    $2 ~ /^[A-Z]+-[0-9]+$/ { split($2, id, "-"); print id[1], id[2], $5 == "" ? "kept" : "replaced" }' docs/requirements.md)
-[ -n "$ids" ] || { echo "docs/requirements.md has no ids" >&2 && exit 1; }
+    $2 ~ /^[A-Z]+-[0-9]+$/ { split($2, id, "-"); print id[1], id[2], $5 == "" ? "kept" : "replaced" }' tests/requirements.md)
+[ -n "$ids" ] || { echo "tests/requirements.md has no ids" >&2 && exit 1; }
 
 mode=table
 case "${1:-}" in check | results) mode=$1 && shift ;; esac
@@ -47,7 +47,7 @@ row() { # area, number, disposition
     tests=$(grep -E "(^|_)${1,,}_$2(_|\$)" <<<"$names" || true)
     if [ -z "$tests" ]; then
         missing=$((missing + 1))
-        echo "$1-$2 ($3): no test names it" >&2
+        echo "$1-$2 ($3): no test covers this requirement" >&2
     fi
     [ "$mode" != check ] || return 0
     printf '| %s-%s | %s | %s |' "$1" "$2" "$3" "$(printf '%s' "$tests" | tr '\n' ' ' | sed 's/ *$//; s/ /<br>/g')"
