@@ -1,7 +1,7 @@
 //! The differences as documents, and a check that the table of reasons is right.
 //!
-//! Writes `docs/differences-to-kea.md` (the reasons, for operators) and `found.md` beside this file (each script that
-//! differs), and compares the outcomes with the verdicts. Pure.
+//! Writes `docs/reference/kea-differences.md` (the reasons, for operators) and `found.md` beside this file (each
+//! script that differs), and compares the outcomes with the verdicts. Pure.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -59,7 +59,7 @@ pub fn summary(outcomes: &[Outcome], table: &[Entry]) -> String {
         format!("{} (reasons: {})", scripts.len(), entries.count())
     };
     format!(
-        "{} scripts, {messages} messages compared: {alike} alike, {} where Leasehold stays, {} where it is to be changed",
+        "{} scripts, {messages} messages compared: {alike} identical, {} with intentional differences, {} with known defects",
         outcomes.len(),
         verdicts(Verdict::Ours),
         verdicts(Verdict::Mend)
@@ -69,26 +69,25 @@ pub fn summary(outcomes: &[Outcome], table: &[Entry]) -> String {
 /// At most this many lines of one difference are shown.
 const CELL_LINES_MAX: usize = 12;
 
-const PAGE_HEAD: &str = "# Differences to Kea
+const PAGE_HEAD: &str = "# Differences from Kea
 
-This page is for those who move from Kea. It lists where Leasehold answers differently, and why. Both servers got the same
-messages under the same configuration; Kea was version 2.2 (`kea-dhcp6` of Debian 12).
+This page lists the cases in which Leasehold and Kea respond differently to the same message. It is generated from a test
+that runs Leasehold and Kea 2.2 (Debian 12) with equivalent configurations. Later Kea versions may behave differently.
+To replace a Kea server, follow the [migration guide](../guides/migration.md).
 
-The ids in the last column stand in [requirements.md](requirements.md). Each case with both answers:
-[found.md](../tests/src/differential/found.md).
-
-**When you replace Kea,** clients keep the addresses and prefixes that they name, if these are free and lie in a pool of at most
-2^28 of them. In a larger pool, such as a whole /64 of addresses, they get new ones.
+IDs such as SV-202 refer to `tests/requirements.md` in the repository. `tests/src/differential/found.md` shows both
+servers' responses for each case.
 ";
 
-/// `docs/differences-to-kea.md`.
+/// `docs/reference/kea-differences.md`.
 #[must_use]
 pub fn page(table: &[Entry]) -> String {
     let mut text = PAGE_HEAD.to_owned();
-    for (verdict, title) in
-        [(Verdict::Ours, "Leasehold stays as it is"), (Verdict::Mend, "Leasehold is to be changed")]
-    {
-        text += &format!("\n## {title}\n\n| what Leasehold does | why | decided by |\n| --- | --- | --- |\n");
+    for (verdict, title) in [(Verdict::Ours, "Intentional differences"), (Verdict::Mend, "Known defects")] {
+        if table.iter().all(|entry| entry.reason.verdict != verdict) {
+            continue;
+        }
+        text += &format!("\n## {title}\n\n| Leasehold | Details | Reference |\n| --- | --- | --- |\n");
         for Entry { reason, .. } in table.iter().filter(|entry| entry.reason.verdict == verdict) {
             text += &format!("| {} | {} | {} |\n", reason.title, reason.why, reason.decided_by);
         }
@@ -96,20 +95,19 @@ pub fn page(table: &[Entry]) -> String {
     text
 }
 
-const LIST_HEAD: &str = "# Each script that Leasehold and Kea answer differently
+const LIST_HEAD: &str = "# Scripts to which Leasehold and Kea respond differently
 
-Written by the test `differential`, which fails when this file and what it finds differ. With `LEASEHOLD_WRITE_DOCS=1` it
-writes the file anew. The scripts are in `scripts`, the reasons in `verdicts.rs`.
+The `differential` test fails if its results differ from this file. Run it with `LEASEHOLD_WRITE_DOCS=1` to regenerate
+the file. The scripts are in `scripts`, and the reasons in `verdicts.rs`.
 
-Answers are compared by content: the type, identifiers, status codes and where they stand, T1 and T2, leases by their
-number, their pool, whether the message named them, and their lifetimes, every other option, and all relay levels. Not
-compared are the order of options, the text beside a status code, and which free lease is chosen. Lines that both answers
-have are left out.
+The comparison covers the message type, identifiers, status codes and their positions, T1 and T2, all other options and all
+relay levels. Leases are compared by count, pool, lifetimes and whether the client requested them. Option order, status
+messages and the choice among free leases are ignored. Lines common to both responses are omitted.
 
-Some of the configuration follows from what Kea 2.2 cannot do. It chooses a subnet by interface or by Interface-Id, never by
-both, so only the link without an interface has an Interface-Id. It has no MCLT, so lifetimes stay below ours. It knows of
-every free lease, and a frontend only of those in its own ranges, so the one frontend is granted each pool whole. Kea runs
-with one thread, so that its answers come in the order of the messages, and keeps its leases in memory.
+The configuration is chosen to make the servers comparable. Kea 2.2 selects a subnet by interface or by Interface-Id, never
+both, so only the link without an interface has an Interface-Id. Kea has no MCLT, so lifetimes stay below Leasehold's MCLT.
+A frontend assigns only from its own ranges, so the single frontend is granted each pool in full. Kea keeps its leases in
+memory and runs on one thread, so that it responds in order.
 ";
 
 /// `found.md`.
@@ -121,7 +119,7 @@ pub fn list(outcomes: &[Outcome], table: &[Entry]) -> String {
         text.push('\n');
     };
     line(&format!("\n{}.\n", summary(outcomes, table)));
-    line("| group | scripts | messages | differ |\n| --- | --- | --- | --- |");
+    line("| Group | Scripts | Messages | Different |\n| --- | --- | --- | --- |");
     let mut groups: Vec<&str> = outcomes.iter().map(|outcome| outcome.group).collect();
     groups.dedup();
     for group in groups {
@@ -135,7 +133,7 @@ pub fn list(outcomes: &[Outcome], table: &[Entry]) -> String {
         if outcome.group != group {
             group = outcome.group;
             line(&format!(
-                "\n## {group}\n\n| script | message | only ours | only Kea's | reasons |\n| --- | --- | --- | --- | --- |"
+                "\n## {group}\n\n| Script | Message | Leasehold only | Kea only | Reasons |\n| --- | --- | --- | --- | --- |"
             ));
         }
         let reasons = reasons_of(outcome.script, table);
@@ -153,7 +151,7 @@ fn cell(lines: &[String]) -> String {
     let (shown, rest) = lines.split_at(lines.len().min(CELL_LINES_MAX));
     let mut text = shown.join("<br>");
     if !rest.is_empty() {
-        text += &format!("<br>and {} lines more", rest.len());
+        text += &format!("<br>and {} more lines", rest.len());
     }
     text
 }

@@ -45,55 +45,55 @@ impl Entry {
 
 /// All reasons; those for which our answer has to be corrected come first.
 pub const TABLE: &[Entry] = &[
-    mend(
-        "Client FQDN is not answered yet",
+    ours(
+        "Client FQDN must be enabled",
         "RFC 4704 §6; DN-02 to DN-04",
-        "The client sent option 39 and asked for it. Kea answers it. Leasehold answers only a host with a name.",
+        "Leasehold returns option 39 if `[names]` is configured or the client's reservation has a \
+         `hostname`. Kea returns it by default.",
         &["Solicit with a name, asking for it", "Request with a name, asking for it"],
     ),
     ours(
-        "A Client FQDN that was not asked for is not answered",
+        "Client FQDN is sent only on request",
         "RFC 4704 §6; DN-02",
-        "Servers may send option 39 only if the client's Option Request lists it. Kea always sends it.",
+        "A server may send option 39 only if the client's Option Request lists it. Kea sends it regardless.",
         &["Solicit with a name"],
     ),
     ours(
-        "A relay's option goes only to clients that ask for it",
+        "Relay-supplied options are sent only on request",
         "SV-202",
-        "The relay supplied an option for the client. Kea sends it unasked.",
+        "Kea forwards them even if the client did not request them.",
         &["Relay-supplied ERP domain, not asked for"],
     ),
     ours(
-        "A repeated Solicit is offered the same address",
+        "A retransmitted Solicit is offered the same address",
         "RFC 9915 §18.3.9; SV-303",
-        "An Advertise shows what a Request would get. Kea offers another address each time, though the first \
-         one is still free.",
+        "An Advertise shows what a Request would be assigned. Kea offers a different address each time, \
+         even though the first is still free.",
         &["Solicit twice with one transaction id"],
     ),
     ours(
-        "The first hint that fits is used",
+        "The first usable address hint is honoured",
         "RFC 9915 §18.3.9; SV-304",
-        "A client may name several addresses. Kea looks only at the first one in an IA.",
+        "An IA can contain several hints. Kea considers only the first.",
         &["Solicit hinting at an off-link and a free address"],
     ),
     ours(
-        "Two IAs are offered two addresses",
+        "Two IAs are offered different addresses",
         "RFC 9915 §21.4; SV-212",
-        "Kea offers one address in both IAs, although it could not give it in both.",
+        "If both IAs hint at one address, Kea offers it twice, although it can assign it only once.",
         &["Solicit hinting at one address in two IAs"],
     ),
     ours(
-        "A client that comes back is offered its old lease",
+        "A returning client is offered its previous lease",
         "SV-363",
-        "The client released its lease and solicits again. Kea offers another one, though nobody has taken \
-         the first.",
+        "After a Release, Kea offers a different lease even if the previous one is still free.",
         &["Release, then Solicit"],
     ),
     ours(
-        "A client gets the prefix length that it asks for",
+        "Prefix length hints are honoured",
         "RFC 8168 §3.2; PD-04",
-        "If no pool has that length, it gets the longest prefix that is still shorter. Kea 2.2 takes its \
-         first pool whatever the client asks for.",
+        "If no pool has the requested length, Leasehold delegates the longest shorter prefix. Kea 2.2 uses \
+         its first pool regardless of the hint.",
         &[
             "Solicit hinting at ::/60",
             "Solicit hinting at ::/64",
@@ -110,20 +110,20 @@ pub const TABLE: &[Entry] = &[
     ours(
         "An empty Option Request is valid",
         "RFC 9915 §21.7",
-        "It asks for no option. Kea drops the message.",
+        "Kea drops the message.",
         &["Solicit asking for nothing", "Information-request with an empty Option Request"],
     ),
     ours(
-        "A client's message to a unicast address is dropped",
+        "Unicast client messages are dropped",
         "RFC 9915 §16; SV-134",
-        "RFC 9915 has servers discard it. Kea answers it. With `legacy = true` under `[server]`, Leasehold \
-         answers as RFC 8415 has it.",
+        "RFC 9915 requires this, but Kea responds. Set `legacy = true` under `[server]` for RFC 8415 \
+         behaviour.",
         &["Request by unicast", "Renew by unicast", "Release by unicast"],
     ),
     ours(
-        "A Request for an address that does not fit the link gets NotOnLink",
+        "A Request for an off-link address returns NotOnLink",
         "RFC 9915 §18.3.2; SV-311",
-        "Kea gives the client another address instead.",
+        "Kea assigns a different address instead.",
         &[
             "Request for an off-link address",
             "Request for an off-link address in one of two IAs",
@@ -135,16 +135,17 @@ pub const TABLE: &[Entry] = &[
         ],
     ),
     ours(
-        "A Confirm of `::` gets no answer",
+        "A Confirm for `::` is ignored",
         "RFC 9915 §18.3.3; RFC 4291 §2.5.2; SV-322",
-        "`::` is no address, and a Confirm without addresses must not be answered. Kea says NotOnLink.",
+        "The unspecified address does not count, and a server must ignore a Confirm without addresses. Kea \
+         returns NotOnLink.",
         &["Confirm of ::"],
     ),
     ours(
-        "Clients on a link that is not configured get no answer",
+        "Clients on unconfigured links are ignored",
         "RFC 9915 §18.3.1, §18.3.3, §18.3.5; SV-155, SV-322",
-        "Nothing is known of such a link, so nothing can be said about it. Kea answers with NotOnLink, \
-         NoAddrsAvail or NoBinding, sends global options, and releases leases by address alone.",
+        "Kea returns NotOnLink, NoAddrsAvail or NoBinding, sends global options, and releases leases by \
+         address alone.",
         &[
             "Confirm from a link that is not configured",
             "Rebind from a link that is not configured",
@@ -155,16 +156,16 @@ pub const TABLE: &[Entry] = &[
         ],
     ),
     ours(
-        "A Rebind without any IA gets no answer",
+        "A Rebind without IAs is ignored",
         "RFC 9915 §18.3.5; SV-342",
-        "There is no IA to say anything about. Kea sends a Reply without IAs.",
+        "Kea sends a Reply without IAs.",
         &["Rebind without any IA"],
     ),
     ours(
-        "A Rebind withdraws no lease only because it is unknown",
+        "A Rebind does not withdraw unknown leases",
         "RFC 9915 §18.3.5; SV-332, SV-344",
-        "The address or prefix fits the link and is in no pool, so another server may have given it. The \
-         client gets a lease of Leasehold beside it. Kea has the client stop using the other one.",
+        "A lease that is valid for the link but outside all pools may belong to another server. Leasehold \
+         leaves it alone and, unless `other_servers` is set, assigns an additional lease. Kea withdraws it.",
         &[
             "Rebind by an unknown client of an address outside the pools",
             "Rebind by an unknown client of a prefix outside the pools",
@@ -173,7 +174,7 @@ pub const TABLE: &[Entry] = &[
     ours(
         "The Reply to a Release or Decline lists only IAs without a binding",
         "RFC 9915 §18.3.7, §18.3.8; SV-361, SV-371, SV-206",
-        "Kea lists the other IAs too, with Success in each.",
+        "Kea also lists the other IAs, each with status Success.",
         &[
             "Release of an address",
             "Release of a prefix",
@@ -195,10 +196,10 @@ pub const TABLE: &[Entry] = &[
     )
     .told_by("1: Success"),
     ours(
-        "The Reply to a Release or Decline has Success at the top level",
+        "The Reply to a Release or Decline has top-level status Success",
         "RFC 9915 §18.3.7, §18.3.8; SV-361, SV-371",
-        "In the Reply to a Release of an unknown IA, Kea has NoBinding there, too. In the Reply to a Decline \
-         it has no status there.",
+        "Kea returns top-level NoBinding for a Release of an unknown IA, and no top-level status for a \
+         Decline.",
         &[
             "Release of one known and one unknown IA",
             "Release by an unknown client of a free address",
@@ -228,10 +229,10 @@ pub const TABLE: &[Entry] = &[
     )
     .told_by("ours: Success"),
     ours(
-        "NoBinding is only for IAs without a binding",
+        "NoBinding is returned only for IAs without a binding",
         "RFC 9915 §18.3.7, §18.3.8; SV-361, SV-371",
-        "The IA has a binding, but the message does not name its address, or it was sent twice. A message \
-         that is sent again gets the same answer as the first time. Kea says NoBinding.",
+        "Kea also returns it when a Release or Decline omits the bound address or is retransmitted. \
+         Leasehold responds to a retransmission as it did to the original.",
         &[
             "Release of a bound IA, naming no address",
             "Release of a bound IA, naming another address",
@@ -243,52 +244,50 @@ pub const TABLE: &[Entry] = &[
     )
     .told_by("1: NoBinding"),
     ours(
-        "The Reply to a Confirm has no options",
+        "The Reply to a Confirm has no configuration options",
         "RFC 9915 §18.3.3, §21.7",
-        "It holds a status. An Option Request belongs in other messages. Kea sends the options that the \
-         Confirm asks for.",
+        "Option Request does not apply to Confirm. Kea sends the requested options.",
         &["Confirm with options asked for"],
     ),
     ours(
         "A client has separate bindings on each link",
         "RFC 8987 §4.1; SV-107",
-        "A Release on one link leaves the client's binding on another one alone. So clients that roam, and \
-         copied DUIDs, do no harm. Kea releases by address alone.",
+        "A Release on one link does not affect other links, which protects roaming clients and clients with \
+         cloned DUIDs. Kea releases by address alone.",
         &["Release from another link"],
     )
     .told_by("ours: IA_NA 1: NoBinding"),
     ours(
         "An Information-request with an IA is dropped",
         "RFC 9915 §16.12",
-        "RFC 9915 has servers discard it. Kea answers it.",
+        "RFC 9915 requires this, but Kea responds.",
         &["Information-request with IA_NA", "Information-request with IA_PD"],
     ),
     ours(
-        "A message behind more than 32 relays is dropped",
+        "A message relayed more than 32 times is dropped",
         "RFC 9915 §7.6; SV-175",
-        "Nine levels are legal. Kea answers behind 33.",
+        "The RFC allows nine relay levels. Kea still responds at 33.",
         &["Through 33 relays"],
     ),
     ours(
-        "A link-local link-address does not choose a link",
+        "A link-local link-address does not select a link",
         "RFC 9915 §19.1.1; RFC 7969 §3.2; SV-153",
-        "It may be on any link, so the configuration must say on which. Kea goes by the interface on which \
-         the relay's packet came in, or by the next relay outward.",
+        "Such an address is ambiguous, so the link needs a `select` rule. Kea uses the receiving interface \
+         or the next relay towards the server.",
         &["Link-address that is link-local", "Link-address that is link-local inside, an address outside"],
     ),
     ours(
-        "An Interface-Id chooses the link only where the link-address cannot",
+        "The link-address takes precedence over the Interface-Id",
         "RFC 9915 §13.1; SV-152, SV-153",
-        "The link-address of the relay nearest to the client comes first. The Interface-Id counts where that \
-         is `::` or link-local. Kea 2.2 does it the other way round, and does not look at the Interface-Id \
-         where the link-address is `::`.",
+        "Leasehold uses the Interface-Id when the link-address is `::` or link-local. Kea 2.2 prefers the \
+         Interface-Id, but ignores it when the link-address is `::`.",
         &["Interface-Id of a link, link-address ::", "Interface-Id of a link, link-address of another"],
     ),
     ours(
-        "Echo Request is answered",
+        "Echo Request is supported",
         "RFC 4994 §5; SV-174",
-        "The relay gets the options back that it lists, whether Leasehold knows them or not. Kea 2.2 does \
-         not know Echo Request.",
+        "Leasehold echoes the options that the relay lists, including unknown ones. Kea 2.2 does not \
+         support Echo Request.",
         &[
             "Echo Request for Remote-Id and Subscriber-Id",
             "Echo Request for an unknown option",
@@ -297,10 +296,9 @@ pub const TABLE: &[Entry] = &[
         ],
     ),
     ours(
-        "A message that is cut inside an option on which its answer depends is dropped",
+        "A message is dropped if an option that affects the response is truncated",
         "SV-111",
-        "It may hide something that matters. Other octets after the last whole option are ignored, since some \
-         versions of dhcpcd leave them there. Kea ignores both.",
+        "Other trailing bytes are ignored, because some versions of dhcpcd send them. Kea ignores both.",
         &[
             "An option that is cut by one octet",
             "An option that claims 65535 octets",
@@ -312,10 +310,10 @@ pub const TABLE: &[Entry] = &[
         ],
     ),
     ours(
-        "A message with an option of a wrong length is dropped",
+        "A message with an invalid option length is dropped",
         "RFC 9915 §21; SV-111",
-        "This concerns options of a fixed size on which the answer depends. Kea ignores the extra octets, or \
-         the option.",
+        "This applies to fixed-size options that affect the response. Kea ignores the extra bytes or the \
+         option.",
         &[
             "Elapsed Time of three octets",
             "Rapid Commit with data",
@@ -327,10 +325,10 @@ pub const TABLE: &[Entry] = &[
         ],
     ),
     ours(
-        "Malformed options that the answer does not need are ignored",
+        "Malformed informational options are ignored",
         "RFC 9915 §16; SV-108",
-        "They only describe the client, its vendor or its port, so the client is served. Kea drops the \
-         message, or loses the IA that follows Vendor-specific Information.",
+        "These options only describe the client, its vendor or its port. Kea drops the message, or loses \
+         the IA that follows Vendor-specific Information.",
         &[
             "Vendor-specific Information of two octets",
             "Vendor-specific Information with a cut sub-option",
@@ -341,15 +339,15 @@ pub const TABLE: &[Entry] = &[
         ],
     ),
     ours(
-        "A DUID may have 130 octets",
+        "A DUID can be 130 bytes long",
         "RFC 9915 §11.1; SV-106",
-        "These are two octets of type and at most 128 others. Kea counts the type among the 128.",
+        "The RFC allows a two-byte type plus 128 bytes. Kea limits the total to 128.",
         &["A Client ID of 130 octets"],
     ),
     ours(
-        "Options that are not served are not checked",
+        "A malformed Client FQDN or IA_TA is ignored",
         "RFC 9915 §16; V-01, SV-108",
-        "These are Client FQDN, and IA_TA, which is obsolete. Kea drops the message if they are malformed.",
+        "Leasehold serves the rest of the message. Kea drops it.",
         &[
             "Client FQDN with a label that runs over",
             "Client FQDN with a compression pointer",
@@ -357,17 +355,17 @@ pub const TABLE: &[Entry] = &[
         ],
     ),
     ours(
-        "An IA inside an IA is ignored",
+        "Nested IAs are ignored",
         "RFC 9915 §16; OP-01, SV-132",
-        "It means nothing there, and the outer IA is served. Kea reads only 1500 octets of a datagram, so it \
-         does not see the whole IA.",
+        "Leasehold serves the outer IA. Kea reads only 1500 bytes of a datagram, which truncates a deeply \
+         nested IA.",
         &["A hundred levels of IA_NA in IA_NA"],
     ),
     ours(
-        "Of an option that may stand only once, the first one counts",
+        "If a singleton option is repeated, the first instance is used",
         "RFC 9915 §16, §21; SV-109, SV-110",
-        "Kea drops a message with a second Client ID or Server ID, gives one lease to each IA of a repeated \
-         IAID, and takes the last Relay Message.",
+        "Kea drops a message with a second Client ID or Server ID, assigns a lease to each IA with a \
+         duplicate IAID, and uses the last Relay Message.",
         &[
             "One IAID twice, Solicit",
             "One IAID twice, Request",
@@ -379,10 +377,10 @@ pub const TABLE: &[Entry] = &[
         ],
     ),
     ours(
-        "A message is limited to 32 IAs, 256 options, 256 requested codes and 4096 octets",
+        "A message is limited to 32 IAs, 256 options, 256 requested codes and 4096 bytes",
         "SEC-06",
-        "So no message takes too much time. Kea's only limit is that it reads 1500 octets of a datagram, and \
-         answers what is left of it.",
+        "These limits bound the processing time. Kea reads the first 1500 bytes of a datagram and responds \
+         to those.",
         &[
             "40 IAs",
             "300 unknown options",
@@ -391,28 +389,18 @@ pub const TABLE: &[Entry] = &[
         ],
     ),
     ours(
-        "A client may have eight leases on a link",
+        "A client is limited to eight leases per link by default",
         "SEC-02, SV-303",
-        "`leases_per_client` changes this limit. One message is not offered more, either. Kea has no such \
-         limit.",
+        "The limit, `leases_per_client`, also applies to offers. Kea has no such limit.",
         &["20 IAs"],
     ),
     ours(
         "A Relay-reply is dropped",
         "RFC 9915 §16.14",
-        "Only servers send it. Kea reads it as a Relay-forward.",
+        "Only servers send this message. Kea treats it as a Relay-forward.",
         &["A Relay-forward in a Relay-reply"],
     ),
 ];
-
-const fn mend(
-    title: &'static str,
-    decided_by: &'static str,
-    why: &'static str,
-    scripts: &'static [&'static str],
-) -> Entry {
-    Entry { reason: Reason { title, verdict: Verdict::Mend, decided_by, why }, scripts, sign: "" }
-}
 
 const fn ours(
     title: &'static str,

@@ -1,7 +1,7 @@
 //! Sends the same messages to Leasehold and to Debian's Kea, and compares the content of the answers.
 //!
 //! Prints what it found, and compares it with the
-//! verdicts, with `tests/src/differential/found.md` and with `docs/differences-to-kea.md`. If you add scripts:
+//! verdicts, with `tests/src/differential/found.md` and with `docs/reference/kea-differences.md`. If you add scripts:
 //! `LEASEHOLD_SHOW_ANSWERS=1` prints all our answers, and `LEASEHOLD_WRITE_DOCS=1` writes both files.
 
 use std::fs;
@@ -32,7 +32,7 @@ fn every_difference_to_kea_has_a_verdict() {
         let faults = report::faults(&outcomes, TABLE);
         ensure!(faults.is_empty(), "{} faults:\n{}", faults.len(), faults.join("\n"));
         agrees("src/differential/found.md", &list)?;
-        agrees("../docs/differences-to-kea.md", &report::page(TABLE))
+        agrees("../docs/reference/kea-differences.md", &report::page(TABLE))
     });
     result.unwrap_or_else(|error| panic!("{error:?}"));
 }
