@@ -131,7 +131,7 @@ silence = "300ms"
 "#;
     assert_eq!(
         errors(text),
-        "etc/leasehold.toml:3: store.name: node name `S1` is not usable: use 1 to 63 characters out of lowercase letters, digits, `-` and `.`
+        "etc/leasehold.toml:3: store.name: invalid node name `S1`: use 1 to 63 lowercase letters, digits, `-` or `.`
 etc/leasehold.toml:6: store.listen: `0.0.0.0:7001` is not a loopback address, which `insecure_loopback = true` requires; configure [tls] instead
 etc/leasehold.toml:7: store.lisen: unknown key; did you mean `listen`? (valid keys: `name`, `cluster`, `data`, `listen`, `node`)
 etc/leasehold.toml:10: store.node[1].address: invalid address `127.0.0.1`: expected HOST:PORT or [IPV6]:PORT
@@ -435,9 +435,9 @@ fn network_rules_point_at_their_line() {
         .replace("pools = [\"lan-na\", \"lan-pd\"]", "pools = [\"lan-na\", \"lan-pd\", \"gone\"]");
     assert_eq!(
         errors(&text),
-        "etc/leasehold.toml:18: pool[1].addresses: lies in no prefix of link `lan`: clients could not use it
-etc/leasehold.toml:25: pool[2].link: there is no link `wan`: did you mean `lan`?
-etc/leasehold.toml:35: relationship[1].pools: there is no pool `gone`"
+        "etc/leasehold.toml:18: pool[1].addresses: is not within a prefix of link `lan`, so clients could not use these addresses
+etc/leasehold.toml:25: pool[2].link: unknown link `wan`: did you mean `lan`?
+etc/leasehold.toml:35: relationship[1].pools: unknown pool `gone`"
     );
 }
 
@@ -485,7 +485,7 @@ etc/leasehold.toml:13: auto.shards: must be 2, 4, 8 or 16"
     );
     let text = LEFT_TO_STORE.replace("lan-na", "lan#1");
     assert!(
-        errors(&text).contains("leasehold.toml:7: pool[1].name: `lan#1` is not a name"),
+        errors(&text).contains("leasehold.toml:7: pool[1].name: invalid name `lan#1`"),
         "{}",
         errors(&text)
     );

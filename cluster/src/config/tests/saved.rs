@@ -74,12 +74,12 @@ fn what_cannot_be_read_names_its_cause() {
         ),
         (
             network("link = \"lan\"", "link = \"ｌａｎ\""),
-            "17: pool[1].link: there is no link `ｌａｎ` (the value contains ｌ (U+FF4C), a full-width character; replace it with l)",
+            "17: pool[1].link: unknown link `ｌａｎ` (the value contains ｌ (U+FF4C), a full-width character; replace it with l)",
         ),
         (network("link = \"lan\"", "link = \"lan\u{200b}\""), "an invisible character (U+200B); delete it"),
         (
             network("link = \"lan\"", "link = \"Lan\""),
-            "17: pool[1].link: there is no link `Lan`: did you mean `lan`?",
+            "17: pool[1].link: unknown link `Lan`: did you mean `lan`?",
         ),
         (format!("```toml\n{NETWORK}```\n").into_bytes(), "1: unexpected Markdown code fence"),
         (b"\xef\xbb\xbf\r\n".to_vec(), "1: the file is empty"),

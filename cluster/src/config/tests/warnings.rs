@@ -92,13 +92,13 @@ fn duids_lengths_and_servers_that_can_be_of_no_use_are_told() {
         warnings(folder.path(), &text.replace(from, to))
     };
     assert_eq!(told("lan", "lan"), "");
-    assert!(told("12:34:56", "12:34").contains("host[1].duid: `00:03:00:01:52:54:00:12:34` has 9 octets"));
+    assert!(told("12:34:56", "12:34").contains("host[1].duid: `00:03:00:01:52:54:00:12:34` is 9 bytes long"));
     assert!(
         told("length = 56", "length = 40").contains("pool[2].delegated_length: equals the length of the pool")
     );
     assert!(told("length = 56", "length = 72").contains("pool[2].delegated_length: a /72 is too small"));
     let dns = "[options]\ndns_servers = [\"2001:db8::53\", \"::1\"]\n[[host]]";
-    assert!(told("[[host]]", dns).contains("options.dns_servers: has ::1, where no client finds a server"));
+    assert!(told("[[host]]", dns).contains("options.dns_servers: contains ::1, which clients cannot use as a server address"));
 }
 
 #[test]
@@ -208,7 +208,7 @@ file.toml:16: warning: tls.crl: crl.pem does not exist on this machine"
     // A moment later it is two days.
     assert!(lines[1].contains("tls.cert: expires in ") && lines[1].contains(" days; renew it"), "{others}");
     let mixed = warnings(folder.path(), &store(3, &tls.replace("s1.key", "s2.key")));
-    assert!(mixed.contains("does not belong to certificate"), "{mixed}");
+    assert!(mixed.contains("does not match certificate"), "{mixed}");
     for (wrong, at) in [("crl = \"crl.pem\"", "tls.crl: "), ("key = \"store-s1.key\"", "tls.key: ")] {
         let key = wrong.split(' ').next().unwrap();
         let said =

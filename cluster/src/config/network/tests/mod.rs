@@ -119,10 +119,10 @@ fn errors_of_options_point_at_their_line() {
     assert_eq!(
         errors(&text),
         "n.toml:2: options.dns_servers: item 2: `dns` is not an IPv6 address
-n.toml:3: options.wpad: is not a known option: define it by [[option]], or write it under `raw` by its code
+n.toml:3: options.wpad: unknown option; define it with [[option]], or set it by code under `raw`
 n.toml:4: options.sol_max_rt: must be from 60 to 86400
 n.toml:5: options.captive_portal: an option value cannot contain a floating-point number
-n.toml:7: options.raw.23: option 23: item 1: ends too early
+n.toml:7: options.raw.23: option 23: item 1: is truncated
 n.toml:8: options.raw.1: option 1: cannot be configured: identifiers: see `server_duid`
 n.toml:9: options.raw.x: `x` is not an option code"
     );
@@ -130,11 +130,11 @@ n.toml:9: options.raw.x: `x` is not an option code"
     assert_eq!(
         errors(&text),
         "n.toml:2: options.force: cannot force `aftr_name` because it is not set in this table
-n.toml:3: options.vendor_class: nobody may ask for `vendor_class.9`: list it in `force`, or it is never sent"
+n.toml:3: options.vendor_class: clients cannot request `vendor_class.9`, so it is never sent unless you list it in `force`"
     );
     let text =
         format!("[options]\ndns_servers = [\"::1\"]\nraw = {{ 23 = \"0x{}\" }}\n{LEAST}", "00".repeat(16));
-    assert_eq!(errors(&text), "n.toml:3: options.raw.23: `dns_servers` stands there twice, and may once");
+    assert_eq!(errors(&text), "n.toml:3: options.raw.23: `dns_servers` may appear only once");
 }
 
 #[test]
@@ -163,8 +163,8 @@ n.toml:18: options.raw.250: item 2: value: item 2: must be from 0 to 255"
         "[options.map_t]\ndefault_mapping = \"::/0\"\n[[options.map_t.rules]]\nflags = 0\nea_length = 0\nprefix = \"::/0\"\n\
          prefix4 = \"0.0.0.0/0\"\n[options.map_t.rules.options.ports]\noffset = 6\npsid_length = 4\npsid = 3\n{LEAST}"
     );
-    let at = "n.toml:11: options.map_t: rules: item 1: options: ports: psid: has bits behind its first 4";
-    assert_eq!(errors(&text), format!("{at} (RFC 7598 §4.5): write 0x3000 for PSID 3"));
+    let at = "n.toml:11: options.map_t: rules: item 1: options: ports: psid: has bits set after the first 4";
+    assert_eq!(errors(&text), format!("{at} (RFC 7598 §4.5); write 0x3000 for PSID 3"));
     read(&text.replace("psid = 3", "psid = 0x3000"));
 }
 
@@ -177,18 +177,18 @@ fn errors_of_options_that_are_sound_by_themselves_point_at_their_own_value() {
     );
     let first = LEAST.lines().count() + 5;
     let at = |line: usize| format!("n.toml:{}: host[1].options", first + line);
-    let ask = "list it in `force`, or it is never sent";
+    let ask = "so it is never sent unless you list it in `force`";
     assert_eq!(
         errors(&text),
         [
-            format!("{}.vendor_class: nobody may ask for `vendor_class.10`: {ask}", at(0)),
-            format!("{}.vendor_class: nobody may ask for `vendor_class.9`: {ask}", at(1)),
+            format!("{}.vendor_class: clients cannot request `vendor_class.10`, {ask}", at(0)),
+            format!("{}.vendor_class: clients cannot request `vendor_class.9`, {ask}", at(1)),
             format!(
-                "{}.raw.39: option 39: cannot be configured: Client FQDN, which answers the client's own",
+                "{}.raw.39: option 39: cannot be configured: Client FQDN, which is derived from the client's request",
                 at(3)
             ),
             format!(
-                "{}.raw.250: option 250: is 1500 octets long, and at most 1430 ever fit into an answer",
+                "{}.raw.250: option 250: is 1500 bytes long; at most 1430 fit in a response",
                 at(6)
             ),
             format!("{}.raw.14: option 14: cannot be configured: Rapid Commit: see `rapid_commit`", at(8)),
@@ -209,7 +209,7 @@ fn an_option_that_is_nearly_right_is_answered_with_the_one_that_was_meant() {
 #[test]
 fn timers_in_the_wrong_order_are_refused_with_their_line() {
     let said = errors(&LEAST.replace("[auto]", "t1 = 0.9\n[auto]"));
-    let at = "n.toml:8: pool[1].t1: may not be above `t2`, nor `t2` above 1, the whole preferred lifetime: ";
+    let at = "n.toml:8: pool[1].t1: must not exceed `t2`, and `t2` must not exceed 1 (the whole preferred lifetime): ";
     assert_eq!(said, format!("{at}`t1` is 0.9, `t2` is 0.8"));
 }
 
@@ -220,11 +220,11 @@ fn errors_of_definitions_classes_and_hosts_point_at_their_line() {
          [[class]]\nname = \"empty\"\n[[class]]\nname = \"empty\"\narchitecture = 7\n\
          [[host]]\nname = \"h\"\nduid = \"00:01\"\n{LEAST}"
     );
-    let rules = "n.toml:3: option[1].code: 23 is `dns_servers`, which needs no definition
-n.toml:8: option[2].type: a list cannot tell where one item of open length ends: give each a length, as len16(string)*
-n.toml:12: class[2].name: `empty` is used twice: names are unique";
+    let rules = "n.toml:3: option[1].code: 23 is the built-in option `dns_servers`, which needs no definition
+n.toml:8: option[2].type: variable-length list items cannot be separated; add a length prefix, as in len16(string)*
+n.toml:12: class[2].name: `empty` is used twice; names must be unique";
     // A DUID that could not be read does not stop the other rules from being checked.
-    let short = "n.toml:16: host[1].duid: a DUID is 3 to 130 octets long, not 2";
+    let short = "n.toml:16: host[1].duid: a DUID must be 3 to 130 bytes long, not 2";
     assert_eq!(errors(&text), format!("{rules}\n{short}"));
     assert_eq!(errors(&text.replace("00:01", "00:01:02")), rules);
 }
@@ -261,7 +261,7 @@ fn errors_of_links_pools_and_relationships_point_at_their_line() {
                 server_duid = { type = \"xy\" }\n";
     assert_eq!(
         errors(text),
-        "n.toml:4: link[1].classes: there is no class `gone`
+        "n.toml:4: link[1].classes: unknown class `gone`
 n.toml:5: link[1].select[1].relay: missing; specify at least one of relay, relay_id, interface_id, remote_id and subscriber_id
 n.toml:7: link[1].limits.leases_per_client: must be an integer from 1 to 4294967294, or \"unlimited\", not 0
 n.toml:8: link[1].limits.messages_per_port: must be an integer from 1 to 4294967294, or \"unlimited\", not \"many\"
@@ -274,7 +274,7 @@ n.toml:20: relationship[1].server_duid.type: invalid DUID type `xy`: expected ll
     let text = format!("{two}{}{LEAST}", two.replace("\"a\"", "\"b\""));
     assert_eq!(
         errors(&text),
-        "n.toml:8: relationship[2].server_duid: is that of another relationship: each is a server of its own"
+        "n.toml:8: relationship[2].server_duid: already used by another relationship; each needs a unique server DUID"
     );
 }
 

@@ -21,7 +21,7 @@ fn sv_153_a_link_that_could_never_be_chosen_is_named_at_its_selector() {
                  [[link]]\nname = \"b\"\nprefixes = [\"2001:db8:2::/64\"]\ninterface_id = \"port 7\"\n";
     assert_eq!(
         errors(&format!("{links}{LEAST}")),
-        "n.toml:7: link[2].select: chooses by interface_id port 7, which chooses link `a` already: this one never would be"
+        "n.toml:7: link[2].select: the selector interface_id port 7 is already used by link `a`, so it would never select this link"
     );
 }
 
@@ -37,7 +37,7 @@ fn lifetimes_that_many_inherit_are_wrong_once_where_they_stand() {
     };
     assert_eq!(
         errors(&network("[lifetimes]\npreferred = \"2h\"\nvalid = \"1h\"\n", "", "")),
-        "n.toml:2: lifetimes.preferred: may not be above `valid`"
+        "n.toml:2: lifetimes.preferred: must not exceed `valid`"
     );
     assert_eq!(
         errors(&network(
@@ -45,16 +45,16 @@ fn lifetimes_that_many_inherit_are_wrong_once_where_they_stand() {
             "[link.lifetimes]\nvalid = \"1d\"\nvalid_max = \"2h\"\nvalid_min = \"3s\"\n",
             ""
         )),
-        "n.toml:4: link[1].lifetimes.valid: may not be above `valid_max`
+        "n.toml:4: link[1].lifetimes.valid: must not exceed `valid_max`
 n.toml:6: link[1].lifetimes.valid_min: must be at least 4s"
     );
     // Each value is right by itself, so the error is reported at the pool where they do not fit together.
     assert_eq!(
         errors(&network("[lifetimes]\npreferred = \"2h\"\n", "[link.lifetimes]\nvalid_max = \"90m\"\n", "valid_lifetime = \"1h\"\n")),
-        "n.toml:7: pool[1].preferred_lifetime: must be above 0 and not above the valid lifetime: it is 7200s (from the global `lifetimes`), the valid one 3600s
-n.toml:13: pool[2].preferred_lifetime: must be above 0 and not above the valid lifetime: it is 7200s (from the global `lifetimes`), the valid one 3600s"
+        "n.toml:7: pool[1].preferred_lifetime: must be greater than 0 and at most the valid lifetime of 3600s, but is 7200s (from the global `lifetimes`)
+n.toml:13: pool[2].preferred_lifetime: must be greater than 0 and at most the valid lifetime of 3600s, but is 7200s (from the global `lifetimes`)"
     );
-    let message = "pool[1].valid_lifetime: lies outside its bounds: 14400s is above 5400s (from `lifetimes` of link `a`)";
+    let message = "pool[1].valid_lifetime: 14400s is above the maximum of 5400s (from `lifetimes` of link `a`)";
     let said = errors(&network("", "[link.lifetimes]\nvalid_max = \"90m\"\n", "valid_lifetime = \"4h\"\n"));
     assert!(said.contains(message), "{said}");
 }
@@ -67,7 +67,7 @@ fn sv_176_relays_may_supply_what_is_listed_or_nothing_and_errors_name_the_table(
         "n.toml:2: server.relay_supplied: must be integers from 1 to 65535"
     );
     let found = errors(&server("[1, 65]"));
-    assert!(found.starts_with("n.toml:2: server.relay_supplied: 1 is not a relay's"), "{found}");
+    assert!(found.starts_with("n.toml:2: server.relay_supplied: option 1 cannot be supplied by a relay"), "{found}");
     assert_eq!(read(&server("[65, 23, 65]")).to_wire().relay_supplied, [65, 23]);
     assert_eq!(read(LEAST).to_wire().relay_supplied, [65], "left out: the default");
     let none = read(&server("[]"));
@@ -101,7 +101,7 @@ fn a_slip_in_a_host_is_one_error_at_its_key() {
     for (keys, error) in [
         ("link_layer = 'zz'", "link_layer: `zz` is not"),
         ("addresses = '2001:db8:1::9/64'\ninterface_id = 'p'", "addresses: `2001:db8:1::9/64` has a prefix length"),
-        ("addresses = '2001:db8:2::9'\ninterface_id = 'p'", "addresses: 2001:db8:2::9 is in none"),
+        ("addresses = '2001:db8:2::9'\ninterface_id = 'p'", "addresses: 2001:db8:2::9 is outside the prefixes"),
     ] {
         let said = errors(&format!("[[host]]\nname = 'h'\n{keys}\n{LEAST}"));
         assert!(said.starts_with(&format!("n.toml:3: host[1].{error}")) && !said.contains('\n'), "{said}");
@@ -128,22 +128,22 @@ fn sv_157_a_class_with_an_expression_reads_back_and_its_mistakes_have_their_line
     assert_eq!(config.network.classes[0].preference, Some(0));
     for (rest, words) in [
         ("test = \" \"", "n.toml:3: class[1].test: must not be empty"),
-        ("test = \"known or\"", "n.toml:3: class[1].test: at its end"),
-        ("test = \"member('c')\"", "no class `c` stands before this one"),
-        ("test = \"link('wan') or pool('p')\"", "n.toml:3: class[1].test: there is no link `wan`"),
-        ("test = \"pool('p')\"\ndrop = true", "may have only `options` and `preference`"),
+        ("test = \"known or\"", "n.toml:3: class[1].test: at the end of the expression"),
+        ("test = \"member('c')\"", "no class `c` is defined before this one"),
+        ("test = \"link('wan') or pool('p')\"", "n.toml:3: class[1].test: unknown link `wan`"),
+        ("test = \"pool('p')\"\ndrop = true", "can set only `options` and `preference`"),
         (
             "test = \"known\"\nlimits = { leases_per_link = 5 }",
-            "n.toml:4: class[1].limits: has `leases_per_link`",
+            "n.toml:4: class[1].limits: `leases_per_link` counts all clients",
         ),
         (
             "test = \"pool('p')\"\n[[link]]\nname = \"l\"\nclasses = [\"c\"]",
-            "n.toml:6: link[1].classes: has `c`",
+            "n.toml:6: link[1].classes: class `c` depends on pool()",
         ),
     ] {
         let told = errors(&class(rest));
         assert!(told.contains(words), "{told}");
     }
     let warnings = read(&class("test = \"pkt6.msgtype == '1'\"")).network.warnings();
-    assert!(warnings[0].to_string().starts_with("class[1].test: can never hold"), "{warnings:?}");
+    assert!(warnings[0].to_string().starts_with("class[1].test: can never match"), "{warnings:?}");
 }
