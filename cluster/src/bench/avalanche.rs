@@ -74,19 +74,19 @@ struct Variant {
 /// Arguments of `leasehold bench avalanche`.
 #[derive(Args, Debug)]
 pub(super) struct AvalancheCommand {
-    /// Avalanches at each frontend, of whose figures the medians are printed.
+    /// Number of runs per frontend; the report shows the medians.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=20))]
     runs: u32,
-    /// Clients of an avalanche.
+    /// Number of clients per run.
     #[arg(long, default_value_t = AVALANCHE_CLIENTS_DEFAULT, value_parser = clap::value_parser!(u32).range(1..=i64::from(CLIENTS_MAX)))]
     clients: u32,
-    /// All of them begin within this span.
+    /// Time within which all clients start.
     #[arg(long, default_value = "1s", value_parser = parse_span)]
     window: Duration,
-    /// Clients of a hundred that return with leases.
+    /// Percentage of clients that already have a lease.
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(0..=100))]
     returning: u32,
-    /// Returning clients of a hundred that send Rebind; the others send Renew.
+    /// Percentage of returning clients that send Rebind instead of Renew.
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(0..=100))]
     rebinding: u32,
 }
@@ -122,7 +122,8 @@ pub(super) fn run(command: &AvalancheCommand) -> Result<(), Failure> {
             let plan = plan(command, &cluster, variant, u64::from(number));
             let run = measure(&mut cluster, &plan, variant)?;
             output::print(format_args!(
-                "run {number}, {} priorities:\n{}\n{}: {:.2} s of CPU, {} datagrams dropped by the kernel before it\n",
+                "run {number}, {} priorities:\n{}\n{}: {:.2} s of CPU time, {} incoming datagrams dropped \
+                 by the kernel\n",
                 variant.link,
                 run.report,
                 variant.name,
@@ -133,7 +134,7 @@ pub(super) fn run(command: &AvalancheCommand) -> Result<(), Failure> {
         }
     }
     output::print(format_args!(
-        "medians of {} avalanches each: {} clients, all begun within {} s, {} % with leases ({} % of these rebind)\n{}",
+        "medians of {} runs each: {} clients starting within {} s, {}% with leases ({}% of these rebind)\n{}",
         command.runs,
         command.clients,
         command.window.as_secs_f64(),
@@ -211,12 +212,12 @@ fn check_store(
     let twice = held.values().filter(|leases| **leases > 1).count();
     if twice > 0 {
         let message =
-            format!("{twice} clients have more than one lease in the store: retransmissions allocated");
+            format!("{twice} clients have multiple leases in the store: retransmissions created new leases");
         return Err(Failure::new(ExitKind::Judged, message));
     }
     if (held.len() as u64) < report.clients_bound {
         let message =
-            format!("{} clients are bound, {} have a lease in the store", report.clients_bound, held.len());
+            format!("{} clients are bound, but only {} have a lease in the store", report.clients_bound, held.len());
         return Err(Failure::new(ExitKind::Judged, message));
     }
     Ok(())
@@ -237,14 +238,14 @@ impl fmt::Display for Comparison<'_> {
                 run.report.avalanche.as_ref().map_or(0.0, |a| as_f64(figure(&a.bound_after)) / 1e6)
             }
         };
-        self.line(f, "all clients bound, s", 3, &bound(|p| p.max_us))?;
-        self.line(f, "  50 %", 3, &bound(|p| p.p50_us))?;
-        self.line(f, "  90 %", 3, &bound(|p| p.p90_us))?;
-        self.line(f, "  99 %", 3, &bound(|p| p.p99_us))?;
+        self.line(f, "all clients bound (s)", 3, &bound(|p| p.max_us))?;
+        self.line(f, "  p50", 3, &bound(|p| p.p50_us))?;
+        self.line(f, "  p90", 3, &bound(|p| p.p90_us))?;
+        self.line(f, "  p99", 3, &bound(|p| p.p99_us))?;
         for (part, words) in [
-            ("renew", "all Renews answered, s"),
-            ("rebind", "all Rebinds answered, s"),
-            ("solicit", "all new clients bound, s"),
+            ("renew", "all Renews answered (s)"),
+            ("rebind", "all Rebinds answered (s)"),
+            ("solicit", "all new clients bound (s)"),
         ] {
             let of_part = |figure: fn(&Percentiles) -> u64| {
                 move |run: &VariantRun| {
@@ -253,22 +254,22 @@ impl fmt::Display for Comparison<'_> {
                 }
             };
             self.line(f, words, 3, &of_part(|p| p.max_us))?;
-            self.line(f, "  50 %", 3, &of_part(|p| p.p50_us))?;
-            self.line(f, "  99 %", 3, &of_part(|p| p.p99_us))?;
+            self.line(f, "  p50", 3, &of_part(|p| p.p50_us))?;
+            self.line(f, "  p99", 3, &of_part(|p| p.p99_us))?;
         }
         self.line(f, "clients not bound", 0, &|run| {
             run.report.avalanche.as_ref().map_or(0.0, |a| f64::from(a.unbound))
         })?;
         self.line(f, "messages sent", 0, &|run| as_f64(run.report.datagrams_sent))?;
-        self.line(f, "  of these sent again", 0, &|run| as_f64(run.report.retransmissions.values().sum()))?;
-        self.line(f, "dropped before the frontend", 0, &|run| as_f64(run.dropped_by_kernel))?;
-        self.line(f, "answers to what was answered", 0, &|run| as_f64(run.report.late_answers))?;
-        self.line(f, "addresses given twice", 0, &|run| as_f64(run.report.double_promises))?;
-        self.line(f, "first messages sent within, s", 3, &|run| {
+        self.line(f, "  retransmissions", 0, &|run| as_f64(run.report.retransmissions.values().sum()))?;
+        self.line(f, "requests dropped by the kernel", 0, &|run| as_f64(run.dropped_by_kernel))?;
+        self.line(f, "duplicate responses", 0, &|run| as_f64(run.report.late_answers))?;
+        self.line(f, "addresses assigned twice", 0, &|run| as_f64(run.report.double_promises))?;
+        self.line(f, "all clients started (s)", 3, &|run| {
             run.report.avalanche.as_ref().map_or(0.0, |a| as_f64(a.begun_within_ms) / 1e3)
         })?;
-        self.line(f, "answers lost by the generator", 0, &|run| as_f64(run.report.datagrams_dropped_here))?;
-        self.line(f, "CPU of the frontend, s", 2, &|run| run.frontend_cpu.as_secs_f64())
+        self.line(f, "responses dropped by the generator", 0, &|run| as_f64(run.report.datagrams_dropped_here))?;
+        self.line(f, "frontend CPU time (s)", 2, &|run| run.frontend_cpu.as_secs_f64())
     }
 }
 

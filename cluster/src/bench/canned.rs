@@ -24,7 +24,7 @@ const RECEIVE_BUFFER_LEN: usize = 4 << 20;
 /// Arguments of `leasehold bench canned`.
 #[derive(Args, Debug)]
 pub(super) struct CannedCommand {
-    /// Where to answer, as [::1]:1547.
+    /// Address to listen on, such as [::1]:1547.
     #[arg(long, value_name = "[ADDR]:PORT")]
     listen: SocketAddrV6,
 }

@@ -26,7 +26,7 @@ use crate::output;
 const LINK_ADDRESS: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0xbe, 0, 0, 0, 0, 1);
 
 const NETWORK: &str = r#"
-# The same clients renew as fast as they are answered.
+# No rate limit, because the benchmark's clients renew continuously.
 [limits]
 messages_per_client = "unlimited"
 
@@ -53,16 +53,16 @@ pools = ["addresses"]
 pub struct BenchCommand {
     #[command(subcommand)]
     other: Option<Other>,
-    /// Runs, of whose figures the medians are printed.
+    /// Number of runs; the report shows the medians.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
     runs: u32,
-    /// How long each part of a run takes.
+    /// Duration of each phase of a run (new leases, then renewals).
     #[arg(long, default_value = "5s", value_parser = parse_span)]
     duration: Duration,
-    /// Clients that wait for answers at once.
+    /// Number of concurrent exchanges.
     #[arg(long, default_value_t = 32, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     in_flight: u32,
-    /// Clients of the renewals.
+    /// Number of clients in the renewal phase.
     #[arg(long, default_value_t = 2000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     renewing_clients: u32,
 }
@@ -70,9 +70,9 @@ pub struct BenchCommand {
 /// What is measured instead.
 #[derive(Debug, Subcommand)]
 enum Other {
-    /// A whole network comes back at once, with the priorities of an overload and without.
+    /// Measure recovery from an outage, with and without overload priorities.
     Avalanche(avalanche::AvalancheCommand),
-    /// Answers relayed messages without deciding anything: the limit of this machine. Not for real clients.
+    /// Send canned responses to measure this machine's maximum rate (not for real clients).
     #[command(hide = true)]
     Canned(canned::CannedCommand),
 }
@@ -127,7 +127,7 @@ fn folder() -> Result<tempfile::TempDir, Failure> {
     tempfile::Builder::new()
         .prefix("leasehold-bench-")
         .tempdir()
-        .map_err(|e| Failure::new(ExitKind::Other, format!("a temporary folder: {e}")))
+        .map_err(|e| Failure::new(ExitKind::Other, format!("cannot create a temporary directory: {e}")))
 }
 
 /// Starts a cluster and waits until it serves. `change` may change its files before that.
@@ -138,7 +138,7 @@ fn start_cluster(
     change: impl FnOnce(&Layout) -> Result<(), Failure>,
 ) -> Result<LocalCluster, Failure> {
     let binary = std::env::current_exe()
-        .map_err(|e| Failure::new(ExitKind::Other, format!("where this program lies is unknown: {e}")))?;
+        .map_err(|e| Failure::new(ExitKind::Other, format!("cannot locate the leasehold binary: {e}")))?;
     let names = frontends.iter().map(|name| (*name).to_owned()).collect();
     let options = Options { folder: folder.to_owned(), binary, stores: 3, frontends: names };
     let mut cluster = LocalCluster::lay_out(options)?;
@@ -209,9 +209,9 @@ fn measure(
 
 /// Waits until the store has all leases.
 fn wait_clean(cluster: &mut LocalCluster) -> Result<(), LocalError> {
-    cluster.wait_until("an idle frontend", Duration::from_secs(60), |cluster| {
+    cluster.wait_until("all leases to reach the store", Duration::from_secs(60), |cluster| {
         let dirty: u64 = cluster.frontends().map_err(|e| e.to_string())?.iter().map(|f| f.dirty_leases).sum();
-        if dirty == 0 { Ok(Some(())) } else { Err(format!("{dirty} leases are dirty")) }
+        if dirty == 0 { Ok(Some(())) } else { Err(format!("{dirty} leases are unreported")) }
     })
 }
 
@@ -242,13 +242,13 @@ impl fmt::Display for Medians<'_> {
         )?;
         let names: Vec<&String> = self.parts.first().map(|p| p.cpu_us.keys().collect()).unwrap_or_default();
         let mut sum = 0.0;
-        write!(f, "    CPU for each:")?;
+        write!(f, "    CPU time per operation:")?;
         for name in names {
             let us = all(&|p| p.cpu_us.get(name).copied().unwrap_or(0.0));
             sum += us;
             write!(f, " {name} {us:.1} us,")?;
         }
-        write!(f, " all {sum:.1} us")
+        write!(f, " total {sum:.1} us")
     }
 }
 

@@ -17,16 +17,16 @@ use crate::output;
 /// Arguments of `leasehold demo`.
 #[derive(Args, Debug)]
 pub struct DemoCommand {
-    /// Clients that renew all the time.
+    /// Number of clients that renew their leases throughout the demo.
     #[arg(long, default_value_t = 1500, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     clients: u32,
-    /// New clients a second, from beginning to end.
+    /// Number of new clients per second.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     newcomers: u32,
-    /// Leave the cluster running, and print the commands to look around with.
+    /// Leave the cluster running and print commands for exploring it.
     #[arg(long)]
     keep: bool,
-    /// Folder for files and logs, which must not exist; a temporary one if not given.
+    /// New directory for files and logs [default: a temporary directory].
     #[arg(long, value_name = "DIR")]
     folder: Option<PathBuf>,
 }
@@ -41,6 +41,6 @@ pub fn run(command: &DemoCommand) -> Result<(), Failure> {
     if verdict.is_clean() {
         Ok(())
     } else {
-        Err(Failure::new(ExitKind::Judged, "the verdict is not clean: see above"))
+        Err(Failure::new(ExitKind::Judged, "the demo failed; see the report above"))
     }
 }

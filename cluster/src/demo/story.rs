@@ -18,7 +18,7 @@ use crate::output;
 /// The relay's address on the clients' link. All messages carry it as link-address.
 const LINK_ADDRESS: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0xde, 0, 0, 0, 0, 1);
 
-const NETWORK: &str = r#"# The network of the demo: one link, addresses and prefixes, two partners.
+const NETWORK: &str = r#"# Demo network: one link, an address pool, a prefix pool and two frontends.
 [options]
 dns_servers = ["2001:db8:de::53"]
 domain_search = ["demo.example"]
@@ -96,7 +96,7 @@ pub(super) fn tell(command: &DemoCommand) -> Result<Verdict, Failure> {
     say(
         "clients",
         &format!(
-            "{} that renew every {} s, and {} new ones each second, through a relay that hears both frontends",
+            "started {} clients that renew every {} s, plus {} new clients/s, relayed to both frontends",
             command.clients,
             RENEW_AFTER.as_secs(),
             command.newcomers
@@ -128,13 +128,13 @@ impl Folder {
     fn make(command: &DemoCommand) -> Result<Self, Failure> {
         let failed = |what: String, e: std::io::Error| Failure::new(ExitKind::Other, format!("{what}: {e}"));
         if let Some(path) = &command.folder {
-            std::fs::create_dir(path).map_err(|e| failed(path.display().to_string(), e))?;
+            std::fs::create_dir(path).map_err(|e| failed(format!("cannot create {}", path.display()), e))?;
             return Ok(Self { path: path.clone(), temporary: None });
         }
         let temporary = tempfile::Builder::new()
             .prefix("leasehold-demo-")
             .tempdir()
-            .map_err(|e| failed("a temporary folder".to_owned(), e))?;
+            .map_err(|e| failed("cannot create a temporary directory".to_owned(), e))?;
         Ok(Self { path: temporary.path().to_owned(), temporary: Some(temporary) })
     }
 
@@ -147,21 +147,21 @@ impl Folder {
 
 fn bring_up(folder: PathBuf) -> Result<LocalCluster, Failure> {
     let binary = std::env::current_exe()
-        .map_err(|e| Failure::new(ExitKind::Other, format!("where this program lies is unknown: {e}")))?;
+        .map_err(|e| Failure::new(ExitKind::Other, format!("cannot locate the leasehold binary: {e}")))?;
     let options =
         Options { folder, binary, stores: 3, frontends: vec!["fe-a".to_owned(), "fe-b".to_owned()] };
     let mut cluster = LocalCluster::lay_out(options)?;
-    say("files", &format!("certificates and configurations in {}", cluster.layout().folder().display()))?;
+    say("files", &format!("wrote certificates and configuration files to {}", cluster.layout().folder().display()))?;
     cluster.start_all()?;
     let leader = cluster.leader()?;
-    say("store", &format!("three nodes, mutual TLS, {leader} leads"))?;
+    say("store", &format!("started 3 nodes with mutual TLS; {leader} is the leader"))?;
     let network = cluster.layout().folder().join("network.toml");
     cluster.layout().write(&network, NETWORK).map_err(LocalError::from)?;
     let version = cluster.apply_network(&network)?;
     cluster.wait_serving(&["fe-a", "fe-b"])?;
     say(
         "frontends",
-        &format!("fe-a and fe-b serve network version {version}; fe-a answers, fe-b stands by"),
+        &format!("started fe-a (active) and fe-b (standby) with network configuration version {version}"),
     )?;
     Ok(cluster)
 }
@@ -217,27 +217,27 @@ fn play(cluster: &mut LocalCluster, runs: &[Run], total: Duration) -> Result<Com
             Scene::KillFrontend => {
                 committed.extend(active(&cluster.leases()?));
                 cluster.kill("fe-a")?;
-                format!("SIGKILL to fe-a, which serves; {} leases are committed", committed.len())
+                format!("killed the active frontend, fe-a, with SIGKILL ({} leases committed so far)", committed.len())
             }
             Scene::RestartFrontend => {
                 cluster.start("fe-a")?;
-                "fe-a starts again: a new session, new ranges; fe-b never paused".to_owned()
+                "restarted fe-a".to_owned()
             }
             Scene::KillLeader => {
                 committed.extend(active(&cluster.leases()?));
                 leader = cluster.leader()?;
                 cluster.kill(&leader)?;
                 format!(
-                    "SIGKILL to {leader}, which leads the store; {} leases are committed",
+                    "killed the store leader, {leader}, with SIGKILL ({} leases committed so far)",
                     committed.len()
                 )
             }
             Scene::RestartLeader => {
                 let now = cluster.leader()?;
                 cluster.start(&leader)?;
-                format!("{now} leads; {leader} starts again from its disk")
+                format!("restarted {leader}; {now} is the new leader")
             }
-            Scene::End => "no more clients begin; answers are awaited".to_owned(),
+            Scene::End => "stopping the clients and checking their leases against the store".to_owned(),
         };
         bar.suspend(|| say(&format!("{:>4.1} s", began.elapsed().as_secs_f64()), &line))?;
     }
@@ -248,7 +248,7 @@ fn play(cluster: &mut LocalCluster, runs: &[Run], total: Duration) -> Result<Com
 /// Waits until the store has all leases that clients hold. If some are still missing then, the verdict lists them.
 fn settle(cluster: &mut LocalCluster, outcomes: &[Outcome]) -> Result<Committed, Failure> {
     let mut latest = Committed::new();
-    let result = cluster.wait_until("all promises in the store", SETTLE, |cluster| {
+    let result = cluster.wait_until("all leases to reach the store", SETTLE, |cluster| {
         latest = active(&cluster.leases().map_err(|e| e.to_string())?);
         let all =
             outcomes.iter().flat_map(|o| &o.held).all(|held| latest.get(&held.prefix) == Some(&held.duid));
@@ -277,7 +277,7 @@ fn show(bar: &ProgressBar, runs: &[Run], elapsed: Duration) {
     let max = |field: fn(&crate::load::Snapshot) -> u64| snapshots.iter().map(field).max().unwrap_or(0);
     bar.set_position(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX));
     bar.set_message(format!(
-        "{} leases, {} renewals; waiting now: new {} ms, renewal {} ms; longest: new {} ms, renewal {} ms",
+        "{} leases, {} renewals; current wait: new {} ms, renewal {} ms; max: new {} ms, renewal {} ms",
         sum(|s| s.leases_given),
         sum(|s| s.renewals_answered),
         max(|s| s.waiting_new_lease_ms),
@@ -295,7 +295,7 @@ fn explain(cluster: &LocalCluster) -> Result<(), Failure> {
     let layout = cluster.layout();
     let program = layout.binary().display();
     let admin = format!("{program} admin -c {}", layout.profile_file().display());
-    let mut lines = vec!["\nThe cluster goes on running. Look around with".to_owned()];
+    let mut lines = vec!["\nThe cluster is still running. Try these commands:".to_owned()];
     for action in ["status", "leases --limit 10", "ranges", "frontends", "nodes", "network show"] {
         lines.push(format!("    {admin} {action}"));
     }
@@ -308,7 +308,7 @@ fn explain(cluster: &LocalCluster) -> Result<(), Failure> {
         "    {program} load --relay --link-address {LINK_ADDRESS} {} --clients 1000",
         servers.join(" ")
     ));
-    lines.push(format!("Logs: {}/*.log. End it with", layout.folder().display()));
+    lines.push(format!("Logs are in {}/*.log. To stop the cluster and delete its files, run:", layout.folder().display()));
     let pids: Vec<String> = cluster.pids().iter().map(|(_, pid)| pid.to_string()).collect();
     lines.push(format!("    kill {}; rm -r {}", pids.join(" "), layout.folder().display()));
     output::print(lines.join("\n"))

@@ -81,7 +81,7 @@ impl Verdict {
                     let has = if instead.is_empty() { "nothing".to_owned() } else { instead.join(", ") };
                     verdict
                         .promised_not_in_store
-                        .push(format!("{} of client {duid}; the store has {has} of it", held.prefix));
+                        .push(format!("{} held by client {duid} (the store has {has} for this client)", held.prefix));
                 }
             }
         }
@@ -114,25 +114,25 @@ impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = |d: Duration| format!("{} ms", d.as_millis());
         let rows = [
-            ("leases given", self.leases_given.to_string()),
-            ("renewals answered", self.renewals_answered.to_string()),
+            ("clients assigned a lease", self.leases_given.to_string()),
+            ("successful renewals", self.renewals_answered.to_string()),
             ("longest wait for a new lease", ms(self.longest_new_lease)),
             ("longest wait for a renewal", ms(self.longest_renewal)),
-            ("clients unanswered at the end", self.unanswered_at_end.to_string()),
-            ("addresses and prefixes committed before", self.committed.to_string()),
+            ("clients still waiting at the end", self.unanswered_at_end.to_string()),
+            ("leases committed before the failures", self.committed.to_string()),
             ("committed leases lost", self.committed_lost.len().to_string()),
-            ("promised, but not in the store at the end", self.promised_not_in_store.len().to_string()),
-            ("addresses or prefixes given twice", self.given_twice.to_string()),
-            ("leases expired or taken back", self.expired_or_taken.to_string()),
-            ("wrong answers", self.wrong_answers.to_string()),
-            ("took", format!("{:.1} s", self.took.as_secs_f64())),
+            ("client leases missing from the store", self.promised_not_in_store.len().to_string()),
+            ("addresses or prefixes assigned twice", self.given_twice.to_string()),
+            ("leases expired or withdrawn", self.expired_or_taken.to_string()),
+            ("invalid responses", self.wrong_answers.to_string()),
+            ("total time", format!("{:.1} s", self.took.as_secs_f64())),
         ];
-        writeln!(f, "verdict: {}", if self.is_clean() { "clean" } else { "NOT CLEAN" })?;
+        writeln!(f, "Result: {}", if self.is_clean() { "PASSED" } else { "FAILED" })?;
         for (what, figure) in rows {
             writeln!(f, "  {what:<44}{figure:>10}")?;
         }
         for (how, prefixes) in
-            [("lost", &self.committed_lost), ("not in the store", &self.promised_not_in_store)]
+            [("lost", &self.committed_lost), ("missing from the store", &self.promised_not_in_store)]
         {
             for prefix in prefixes.iter().take(10) {
                 writeln!(f, "  {how}: {prefix}")?;

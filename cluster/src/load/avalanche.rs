@@ -178,18 +178,18 @@ pub struct AvalancheReport {
 
 impl fmt::Display for AvalancheReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "avalanche: all clients had begun after {} ms", self.begun_within_ms)?;
+        writeln!(f, "avalanche: all clients started within {} ms", self.begun_within_ms)?;
         let mut line = |what: &str, bound: &Percentiles| {
             let [p50, p90, p99, all] = [bound.p50_us, bound.p90_us, bound.p99_us, bound.max_us].map(seconds);
             writeln!(
                 f,
-                "{what:<22}{:>10} bound: 50 % after {p50:.3} s, 90 % {p90:.3} s, 99 % {p99:.3} s, the last {all:.3} s",
+                "{what:<22}{:>10} bound: p50 {p50:.3} s, p90 {p90:.3} s, p99 {p99:.3} s, max {all:.3} s",
                 bound.count
             )
         };
         line("all", &self.bound_after)?;
         for (name, part) in &self.by_part {
-            line(&format!("first sent {name}"), &part.bound_after)?;
+            line(&format!("starting with {name}"), &part.bound_after)?;
         }
         if self.unbound > 0 {
             writeln!(f, "NOT BOUND: {} clients", self.unbound)?;

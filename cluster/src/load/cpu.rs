@@ -16,7 +16,7 @@ pub enum CpuError {
         source: std::io::Error,
     },
     /// The file does not have the form that Linux writes.
-    #[error("/proc/{pid}/stat cannot be understood")]
+    #[error("cannot parse /proc/{pid}/stat")]
     Content {
         /// The process id.
         pid: u32,

@@ -9,7 +9,7 @@ use leasehold_frontend::codec::wire::status;
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::words::Prefix;
 
-/// An error that no correct server makes.
+/// An error that no correct server makes. The messages are keys of `wrong_answers` in the JSON report: keep them stable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum Fault {
     /// The Client Identifier is missing, or is not the client's.

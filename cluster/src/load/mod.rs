@@ -189,7 +189,7 @@ pub fn run(command: LoadCommand) -> Result<(), Failure> {
     let failed = |error: LoadError| Failure::new(ExitKind::Other, error);
     let before = cpu_times()?;
     let run = Run::start(plan).map_err(failed)?;
-    let counter = Counter::new("messages answered");
+    let counter = Counter::new("exchanges completed");
     while !run.progress.finished.load(Ordering::Acquire) && !run.is_finished() {
         counter.set(run.snapshot().exchanges);
         std::thread::sleep(JOIN_POLL);
@@ -201,14 +201,15 @@ pub fn run(command: LoadCommand) -> Result<(), Failure> {
     if report.passed {
         Ok(())
     } else if report.exchanges == 0 && !report.refusals.is_empty() {
-        let message = "the servers answered, and gave no lease: is the pool full, or closed to these clients? \
-                       `leasehold admin pools` shows that";
+        let message = "the servers responded but assigned no leases; run `leasehold admin pools` to check \
+         whether the pool is exhausted or closed to these clients";
         Err(Failure::new(ExitKind::Judged, message))
     } else if report.exchanges == 0 {
         let message =
-            "no client got an answer: does a frontend serve the link where they are, and hear their relay?";
+            "no client received a response; check that a frontend serves the clients' link and receives \
+             messages from their relay";
         Err(Failure::new(ExitKind::Judged, message))
     } else {
-        Err(Failure::new(ExitKind::Judged, "wrong answers or double promises were seen: see the report"))
+        Err(Failure::new(ExitKind::Judged, "found invalid responses or duplicate assignments; see the report"))
     }
 }

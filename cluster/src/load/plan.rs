@@ -97,68 +97,74 @@ enum Ia {
     Na,
     /// A delegated prefix.
     Pd,
-    /// Both.
+    /// An address and a delegated prefix.
     Both,
 }
 
 /// Arguments of `leasehold load`.
 #[derive(Args, Debug)]
 pub struct LoadCommand {
-    /// Act as a relay: send each message to every --server.
+    /// Act as a relay and forward each message to every --server.
     #[arg(long, requires = "server", conflicts_with = "interface", required_unless_present = "interface")]
     relay: bool,
-    /// Server to relay to, as [::1]:1547; may be repeated.
+    /// Server to relay to, such as [::1]:1547 (repeatable).
     #[arg(long, value_name = "[ADDR]:PORT")]
     server: Vec<SocketAddrV6>,
     /// The relay's address on the clients' link.
     #[arg(long, value_name = "ADDR", requires = "relay", required_if_eq("relay", "true"))]
     link_address: Option<Ipv6Addr>,
-    /// Be clients on this interface: multicast from port 546 (needs a privilege).
+    /// Run the clients directly on this interface.
+    ///
+    /// The clients send multicast from port 546, which requires root or CAP_NET_BIND_SERVICE.
     #[arg(long, value_name = "NAME")]
     interface: Option<String>,
-    /// How many clients; 1000 if not given, 100000 in an avalanche.
+    /// Number of clients [default: 1000, or 100000 with --avalanche].
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=i64::from(CLIENTS_MAX)))]
     clients: Option<u32>,
-    /// What clients ask for.
+    /// Type of lease that each client requests.
     #[arg(long, value_enum, default_value_t = Ia::Na)]
     ia: Ia,
-    /// Ask for Rapid Commit.
+    /// Request Rapid Commit.
     #[arg(long)]
     rapid_commit: bool,
-    /// Exchanges to begin in a second, as 500/s.
+    /// Exchanges to start per second, such as 500/s.
     #[arg(long, value_parser = parse_rate, value_name = "N/s")]
     rate: Option<f64>,
-    /// Clients that wait for answers at once; 64 if there is no --rate either.
+    /// Maximum number of concurrent exchanges [default: 64, unless --rate is set].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     in_flight: Option<u32>,
-    /// How long to begin exchanges, 10s if not given; how long an avalanche may take, 100s.
+    /// How long to generate load [default: 10s].
+    ///
+    /// With --avalanche, this is the time limit and defaults to 100s.
     #[arg(long, value_parser = parse_span)]
     duration: Option<Duration>,
-    /// A network comes back: first the returning clients get leases, then all clients begin within this span.
+    /// Simulate recovery from an outage by starting all clients within this window.
+    ///
+    /// Returning clients obtain their leases before the measurement starts.
     #[arg(long, value_name = "WINDOW", value_parser = parse_span, conflicts_with_all = ["rate", "renew_interval", "cycle"])]
     avalanche: Option<Duration>,
-    /// Clients of a hundred that return with leases.
+    /// Percentage of clients that already have a lease.
     #[arg(long, default_value_t = 50, requires = "avalanche", value_parser = clap::value_parser!(u32).range(0..=100))]
     returning: u32,
-    /// Returning clients of a hundred that send Rebind; the others send Renew.
+    /// Percentage of returning clients that send Rebind instead of Renew.
     #[arg(long, default_value_t = 50, requires = "avalanche", value_parser = clap::value_parser!(u32).range(0..=100))]
     rebinding: u32,
-    /// Renew so long after each Reply instead of at T1; 0s renews without a pause.
+    /// Renew this long after each Reply instead of at T1 (0s renews continuously).
     #[arg(long, value_parser = parse_span)]
     renew_interval: Option<Duration>,
-    /// Each client releases what it got and begins anew, until the end.
+    /// Make each client repeatedly obtain and release a lease.
     #[arg(long, conflicts_with = "renew_interval")]
     cycle: bool,
-    /// Give all leases back at the end, at the pace of the run.
+    /// Release all leases at the end, at the same rate as the run.
     #[arg(long)]
     release_at_end: bool,
-    /// Other clients for another number; a random one if not given.
+    /// Seed for client identities; the same seed produces the same clients [default: random].
     #[arg(long)]
     seed: Option<u64>,
-    /// Report the CPU time of these processes, for each exchange.
+    /// Report the CPU time that these processes use per exchange.
     #[arg(long, num_args = 1.., value_name = "PID")]
     pub(super) report_cpu: Vec<u32>,
-    /// How to report.
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Table)]
     pub(super) output: Output,
 }
@@ -172,18 +178,18 @@ impl LoadCommand {
         let target = match (&self.interface, self.link_address) {
             (Some(name), _) => {
                 let index = nix::net::if_::if_nametoindex(name.as_str())
-                    .map_err(|errno| format!("interface {name}: {errno}; `ip link` lists what there is"))?;
+                    .map_err(|errno| format!("interface {name}: {errno}; run `ip link` to list interfaces"))?;
                 Target::Direct { interface_index: index }
             }
             (None, Some(link_address)) => Target::Relay { servers: self.server.clone(), link_address },
             (None, None) => {
-                return Err("say --interface, or --relay with --server and --link-address".to_owned());
+                return Err("specify --interface, or --relay with --server and --link-address".to_owned());
             }
         };
         let seed = match self.seed {
             Some(seed) => seed,
             None => {
-                getrandom::u64().map_err(|error| format!("no randomness for a seed: {error}; give --seed"))?
+                getrandom::u64().map_err(|error| format!("cannot generate a random seed: {error}; specify --seed"))?
             }
         };
         let in_flight = match (self.in_flight, self.rate) {
@@ -225,6 +231,6 @@ fn parse_rate(text: &str) -> Result<f64, String> {
     let number = text.strip_suffix("/s").unwrap_or(text);
     match number.parse::<f64>() {
         Ok(rate) if (0.001..=10_000_000.0).contains(&rate) => Ok(rate),
-        _ => Err(format!("`{text}` is not a rate: write 0.001/s to 10000000/s")),
+        _ => Err(format!("invalid rate `{text}`: expected 0.001/s to 10000000/s")),
     }
 }

@@ -206,7 +206,7 @@ impl Report {
     }
 }
 
-#[expect(clippy::cast_precision_loss, reason = "for people; exact up to 2^53")]
+#[expect(clippy::cast_precision_loss, reason = "only for display; exact up to 2^53")]
 fn as_f64(count: u64) -> f64 {
     count as f64
 }
@@ -215,7 +215,8 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "{} exchanges in {:.2} s: {:.0}/s; {} leases given ({:.0}/s), {} renewals; {} of {} clients hold leases",
+            "{} exchanges in {:.2} s ({:.0}/s); {} leases assigned ({:.0}/s), {} renewals; {} of {} \
+             clients hold leases",
             self.exchanges,
             self.seconds,
             self.exchanges_per_second,
@@ -231,7 +232,7 @@ impl fmt::Display for Report {
         writeln!(
             f,
             "{:<22}{:>10}{:>12}{:>12}{:>12}{:>12}{:>12}",
-            "ms", "count", "p50", "p90", "p99", "p99.9", "max"
+            "latency (ms)", "count", "p50", "p90", "p99", "p99.9", "max"
         )?;
         for (name, p) in rows.iter().filter(|(_, p)| p.count > 0) {
             write!(f, "{name:<22}{:>10}", p.count)?;
@@ -246,40 +247,41 @@ impl fmt::Display for Report {
         let waits = &self.longest_waits;
         writeln!(
             f,
-            "longest wait: {} ms for a new lease, {} ms for a renewal; unanswered at the end: {} ms, {} ms",
+            "longest wait: new lease {} ms, renewal {} ms; still waiting at the end: new lease {} ms, \
+             renewal {} ms",
             waits.new_lease_ms, waits.renewal_ms, waits.unanswered_new_lease_ms, waits.unanswered_renewal_ms
         )?;
         writeln!(
             f,
-            "datagrams: {} sent, {} received, {} dropped here",
+            "datagrams: {} sent, {} received, {} dropped by the load generator",
             self.datagrams_sent, self.datagrams_received, self.datagrams_dropped_here
         )?;
-        counts(f, "answers by server", &self.answers_by_server)?;
-        counts(f, "sent again", &self.retransmissions)?;
+        counts(f, "responses by server", &self.answers_by_server)?;
+        counts(f, "retransmissions", &self.retransmissions)?;
         counts(f, "discarded", &self.discards)?;
         let refusals = self.refusals.iter().map(|(code, count)| (status_name(*code), *count));
-        counts(f, "refused by status", &refusals.collect())?;
+        counts(f, "refusals by status", &refusals.collect())?;
         if self.late_answers + self.leases_lost + self.leases_expired > 0 {
             writeln!(
                 f,
-                "late answers: {}; leases lost: {}, expired: {}",
+                "late responses: {}; leases lost: {}, expired: {}",
                 self.late_answers, self.leases_lost, self.leases_expired
             )?;
         }
         for cpu in &self.cpu {
             writeln!(
                 f,
-                "CPU of {} ({}): {:.2} s, {:.2} us for each exchange",
+                "CPU time of process {} ({}): {:.2} s, {:.2} us per exchange",
                 cpu.pid, cpu.name, cpu.cpu_seconds, cpu.us_per_exchange
             )?;
         }
-        counts(f, "WRONG ANSWERS", &self.wrong_answers)?;
+        counts(f, "INVALID RESPONSES", &self.wrong_answers)?;
         for example in self.wrong_examples.iter().chain(&self.double_examples) {
             writeln!(f, "  {example}")?;
         }
         let verdict = if self.passed { "PASSED" } else { "FAILED" };
         let wrong: u64 = self.wrong_answers.values().sum();
-        write!(f, "{verdict}: {wrong} wrong answers, {} double promises", self.double_promises)
+        write!(f, "{verdict}: {wrong} invalid responses, {} duplicate assignments", self.double_promises)
     }
 }
 

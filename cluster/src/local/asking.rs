@@ -41,7 +41,7 @@ impl LocalCluster {
         loop {
             let last = match look(self) {
                 Ok(Some(answer)) => return Ok(answer),
-                Ok(None) => "not yet".to_owned(),
+                Ok(None) => "not ready".to_owned(),
                 Err(message) => message,
             };
             self.check_alive()?;
@@ -58,7 +58,7 @@ impl LocalCluster {
     /// # Errors
     /// As [`LocalCluster::ask`].
     pub fn status(&mut self) -> Result<v1::StatusAnswer, LocalError> {
-        self.ask("an answer to status", async |access| {
+        self.ask("the cluster status", async |access| {
             access.call(async |mut store| store.status(v1::StatusRequest { stale: false }).await).await
         })
     }
@@ -76,7 +76,7 @@ impl LocalCluster {
     /// # Errors
     /// As [`LocalCluster::ask`].
     pub fn leases_of(&mut self, request: &v1::ListLeasesRequest) -> Result<Vec<v1::LeaseInfo>, LocalError> {
-        self.ask("a list of leases", async |access| access.leases(request).await)
+        self.ask("the list of leases", async |access| access.leases(request).await)
     }
 
     /// The frontends as the store sees them.
@@ -109,7 +109,7 @@ impl LocalCluster {
     pub fn apply_network(&mut self, file: &Path) -> Result<u64, LocalError> {
         let config = NetworkConfig::load(file).map_err(LayoutError::from)?;
         let request = v1::ApplyNetworkRequest { network: Some(config.to_wire()), ..Default::default() };
-        self.ask("the network configuration", async |access| {
+        self.ask("the network configuration to be applied", async |access| {
             access.call(async |mut store| store.apply_network(request.clone()).await).await
         })
         .map(|answer| answer.version)
@@ -120,7 +120,7 @@ impl LocalCluster {
     /// # Errors
     /// When they do not in time.
     pub fn wait_serving(&mut self, names: &[&str]) -> Result<(), LocalError> {
-        self.wait_until("service by all frontends", STORE_PATIENCE, |cluster| {
+        self.wait_until("all frontends to start serving", STORE_PATIENCE, |cluster| {
             let known = cluster.frontends().map_err(|e| e.to_string())?;
             let missing: Vec<&str> = names
                 .iter()

@@ -42,7 +42,7 @@ pub enum LayoutError {
         source: std::io::Error,
     },
     /// There is no free port.
-    #[error("no free port on [::1]: {0}; is IPv6 on for loopback?")]
+    #[error("no free port on [::1]: {0}; check that IPv6 is enabled on the loopback interface")]
     Port(std::io::Error),
     /// The certificates cannot be made.
     #[error(transparent)]

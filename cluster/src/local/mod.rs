@@ -31,7 +31,7 @@ pub enum LocalError {
         source: std::io::Error,
     },
     /// A process ended by itself.
-    #[error("{name} ended with {status}; the end of its log {}:\n{tail}", log.display())]
+    #[error("{name} exited unexpectedly ({status}); last lines of {}:\n{tail}", log.display())]
     Ended {
         /// The process's name.
         name: String,
@@ -43,7 +43,7 @@ pub enum LocalError {
         tail: String,
     },
     /// Something did not happen in time.
-    #[error("{what} did not happen within {} s: {last}", waited.as_secs())]
+    #[error("timed out after {} s waiting for {what}: {last}", waited.as_secs())]
     Late {
         /// What was awaited.
         what: String,
@@ -53,7 +53,7 @@ pub enum LocalError {
         last: String,
     },
     /// There is no process of that name.
-    #[error("there is no `{0}` in this cluster")]
+    #[error("no process named `{0}` in this cluster")]
     Unknown(String),
 }
 
@@ -201,9 +201,9 @@ impl LocalCluster {
         child.kill().map_err(failed)?;
         child.wait().map_err(failed)?;
         Err(LocalError::Late {
-            what: format!("the stop of {name}"),
+            what: format!("{name} to stop"),
             waited: patience,
-            last: "it was killed".to_owned(),
+            last: "the process was killed".to_owned(),
         })
     }
 

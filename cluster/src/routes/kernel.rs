@@ -42,7 +42,7 @@ async fn ip(arguments: &[&str], input: String) -> Result<Vec<u8>, String> {
     let mut child = command
         .kill_on_drop(true)
         .spawn()
-        .map_err(|error| format!("`ip` cannot be run: {error}: install iproute2"))?;
+        .map_err(|error| format!("cannot run `ip`: {error}; install iproute2"))?;
     let stdin = child.stdin.take();
     let write = async move {
         if let Some(mut stdin) = stdin {
@@ -97,7 +97,7 @@ impl Kernel {
         {
             Err(why) if why.contains("table does not exist") => Vec::new(),
             listed => serde_json::from_slice::<Vec<Listed>>(&listed?)
-                .map_err(|error| format!("`ip -json` is not understood: {error}"))?,
+                .map_err(|error| format!("cannot parse the output of `ip -json`: {error}"))?,
         };
         let there: BTreeMap<Prefix, Listed> = listed
             .into_iter()

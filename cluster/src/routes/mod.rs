@@ -37,35 +37,41 @@ const SELECTION: LeaseSelection = LeaseSelection { by: None, link_address: Vec::
 
 #[derive(Args, Debug)]
 pub(crate) struct RoutesCommand {
-    /// This router is on that link: its prefixes are routed to the clients themselves, on that interface. May be repeated.
+    /// Interface of this router and the link it is attached to (repeatable).
+    ///
+    /// Prefixes delegated on that link are routed directly to the clients through the interface.
     #[arg(long, value_name = "NAME=LINK", value_parser = parse_interface)]
     interface: Vec<(String, String)>,
-    /// With --interface: route the prefixes of other links to their relays, as without it.
+    /// With --interface, also route the prefixes of other links through their relays.
     #[arg(long, requires = "interface")]
     upstream: bool,
-    /// Only the clients of relays with this address, or one in this prefix. May be repeated.
+    /// Include only clients whose relay matches this address or prefix (repeatable).
     #[arg(long, value_name = "ADDRESS", value_parser = parse_prefix_or_address)]
     relay: Vec<Prefix>,
-    /// One route for each pool, or each of its blocks of this length, to a relay of its prefixes. Only prefixes
-    /// behind other relays have routes of their own.
+    /// Aggregate routes per pool, or per block of this prefix length.
+    ///
+    /// Each aggregate points to one of the relays that serve its prefixes. Prefixes behind other relays keep their
+    /// individual routes.
     #[arg(long, value_name = "LENGTH", num_args = 0..=1, default_missing_value = "0", value_parser = clap::value_parser!(u8).range(..=128))]
     aggregate: Option<u8>,
-    /// Keep the routes in the kernel, and print none.
+    /// Install the routes in the kernel instead of printing them.
     #[arg(long)]
     kernel: bool,
-    /// The kernel's routing table [default: main].
+    /// Kernel routing table [default: main].
     #[arg(long, requires = "kernel", value_parser = clap::value_parser!(u32).range(1..))]
     table: Option<u32>,
-    /// The protocol number that marks the routes. Others with it and metric 2048 are removed from the table.
+    /// Routing protocol number for the installed routes.
+    ///
+    /// Any other route in the table with this protocol number and metric 2048 is removed.
     #[arg(long, requires = "kernel", default_value_t = 200, value_parser = clap::value_parser!(u8).range(5..))]
     protocol: u8,
-    /// End after the present routes.
+    /// Exit after printing or installing the current routes.
     #[arg(long)]
     once: bool,
-    /// Print only the changes after this revision, if the store still remembers them.
+    /// Print only the changes after this revision, if the store still has them.
     #[arg(long, value_name = "REVISION", conflicts_with_all = ["kernel", "aggregate", "once"], value_parser = parse_revision)]
     after: Option<Revision>,
-    /// How to print.
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Table)]
     output: Output,
     #[command(flatten)]
@@ -79,7 +85,7 @@ fn parse_interface(text: &str) -> Result<(String, String), String> {
     };
     let both = text.split_once('=').filter(|(name, link)| fits(name) && !link.is_empty());
     both.map(|(name, link)| (link.to_owned(), name.to_owned()))
-        .ok_or_else(|| "write the interface and its link, as eth1=lan".to_owned())
+        .ok_or_else(|| "expected an interface and its link, such as eth1=lan".to_owned())
 }
 
 fn parse_revision(text: &str) -> Result<Revision, String> {
@@ -87,7 +93,7 @@ fn parse_revision(text: &str) -> Result<Revision, String> {
         .split_once('.')
         .and_then(|(incarnation, index)| Some((incarnation.parse().ok()?, index.parse().ok()?)));
     read.map(|(incarnation, index)| Revision { incarnation, index })
-        .ok_or_else(|| "write it as it was printed, as 1.4711".to_owned())
+        .ok_or_else(|| "expected a revision from earlier output, such as 1.4711".to_owned())
 }
 
 pub(crate) fn run(command: &RoutesCommand) -> Result<(), Failure> {
@@ -172,7 +178,7 @@ impl<'c> Follower<'c> {
                     }
                     if self.command.once {
                         return self.problems[1].take().map_or(Ok(()), |_| {
-                            Err(Failure::new(ExitKind::Other, "not all routes are in the kernel"))
+                            Err(Failure::new(ExitKind::Other, "failed to install some routes in the kernel"))
                         });
                     }
                     watch.get_or_insert_with(|| self.feed.watch(&SELECTION, Some(From::After(revision))));
@@ -203,7 +209,7 @@ impl<'c> Follower<'c> {
         }
         let Some(link) = unknown.first() else { return Ok(()) };
         let why = output::harmless(&format!(
-            "--interface: the network has no link `{link}`: see `leasehold admin network show`"
+            "--interface: the network has no link `{link}`; see `leasehold admin network show`"
         ));
         if unknown.len() == self.links().len() {
             return Err(Failure::new(ExitKind::Configuration, why));
@@ -263,14 +269,14 @@ impl<'c> Follower<'c> {
         // An interface may come up a moment after this command, when the router starts.
         let pause = if problem.is_some() { RETRY_PAUSE } else { MEND_EACH };
         self.mend_at = Instant::now() + pause.max(began.elapsed() * MEND_SHARE);
-        self.problem(1, problem.map(|why| format!("the kernel refuses a route: {why}")));
+        self.problem(1, problem.map(|why| format!("cannot update kernel routes: {why}")));
     }
 
     fn problem(&mut self, of: usize, problem: Option<String>) {
         match (&self.problems[of], &problem) {
             (None, Some(why)) => output::tell(output::harmless(&format!("warning: {why}"))),
             (Some(_), None) => {
-                output::tell(["the store answers again", "the kernel has all routes again"][of])
+                output::tell(["reconnected to the store", "kernel routes are up to date again"][of])
             }
             _ => {}
         }

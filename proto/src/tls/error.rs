@@ -26,7 +26,7 @@ pub enum TlsError {
         source: io::Error,
     },
     /// The content of a file is not the expected PEM.
-    #[error("cannot use {what} {}: {detail}", path.display())]
+    #[error("{what} {} is not usable: {detail}", path.display())]
     Content {
         /// As in [`TlsError::Read`].
         what: &'static str,

@@ -52,7 +52,7 @@ impl Generator {
                 self.stats.double_promises += 1;
                 if self.stats.double_examples.len() < EXAMPLES_MAX {
                     self.stats.double_examples.push(format!(
-                        "{} promised to client {} while client {} holds {} for {:.1} s more",
+                        "{} was assigned to client {} while client {} held {} for another {:.1} s",
                         double.prefix,
                         double.client,
                         double.holder,

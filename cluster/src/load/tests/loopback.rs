@@ -156,7 +156,7 @@ fn one_address_for_two_clients_is_a_failure() {
     let report = run(plan(&[&responder], 2), |s| s.double_promises > 0).report;
     assert!(!report.passed);
     assert!(report.double_examples[0].contains("while client"), "{report}");
-    assert!(report.to_string().ends_with("0 wrong answers, 2 double promises"), "{report}");
+    assert!(report.to_string().ends_with("0 invalid responses, 2 duplicate assignments"), "{report}");
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn an_avalanche_begins_with_those_that_hold_leases_and_ends_when_all_are_bound()
     // The report leaves out the leases that returning clients got beforehand.
     assert_eq!((report.leases_given, report.renewals_answered), (200, 200), "{report}");
     assert_eq!(report.latency["rebind_reply"].count, 100);
-    assert!(report.to_string().contains("avalanche: all clients had begun after"));
+    assert!(report.to_string().contains("avalanche: all clients started within"));
 }
 
 #[test]

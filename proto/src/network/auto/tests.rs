@@ -141,11 +141,11 @@ fn fo_102_what_is_left_to_the_store_is_checked() {
         errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
     };
     let auto = |n: &mut v1::Network, change: &dyn Fn(&mut v1::Auto)| change(n.auto.as_mut().unwrap());
-    assert!(wrong(&|n| auto(n, &|a| a.frontends.clear())).contains("names no frontend"));
+    assert!(wrong(&|n| auto(n, &|a| a.frontends.clear())).contains("at least one frontend"));
     assert!(wrong(&|n| auto(n, &|a| a.frontends.push("fe-0".into()))).contains("listed twice"));
     assert!(wrong(&|n| auto(n, &|a| a.shards = 3)).contains("2, 4, 8 or 16"));
-    assert!(wrong(&|n| n.pools[0].name = "pool#1".into()).contains("is not a name"));
-    assert!(wrong(&|n| n.auto = None).contains("is in no relationship"));
+    assert!(wrong(&|n| n.pools[0].name = "pool#1".into()).contains("invalid name"));
+    assert!(wrong(&|n| n.auto = None).contains("is not in any relationship"));
 }
 
 #[test]

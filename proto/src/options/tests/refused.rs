@@ -16,36 +16,36 @@ fn errors_say_where_in_the_value_and_what_to_write() {
     let cases = [
         ("dns_servers", texts(["2001:db8::1", "dns"]), "item 2: `dns` is not an IPv6 address"),
         ("dns_servers", text("2001:db8::1"), "must be an array, not a string"),
-        ("dns_servers", list([]), "is empty: leave it out"),
+        ("dns_servers", list([]), "is empty; set a value or omit it"),
         ("domain_search", texts(["a..b"]), "item 1: `a..b` is not a domain name"),
         ("information_refresh_time", number(599), "must be from 600 to 4294967295"),
         ("sol_max_rt", number(86_401), "must be from 60 to 86400"),
-        ("sol_max_rt", text("1h"), "must be a whole number, not a string"),
-        ("captive_portal", text(""), "is empty: leave it out"),
+        ("sol_max_rt", text("1h"), "must be an integer, not a string"),
+        ("captive_portal", text(""), "is empty; set a value or omit it"),
         ("captive_portal", text("a\0"), "NUL"),
-        ("ntp_servers", list([]), "is empty: leave it out"),
-        ("map_e", list([]), "is empty: leave it out"),
-        ("vendor_options", table([]), "is empty: leave it out"),
-        ("vendor_class", table([]), "is empty: leave it out"),
+        ("ntp_servers", list([]), "is empty; set a value or omit it"),
+        ("map_e", list([]), "is empty; set a value or omit it"),
+        ("vendor_options", table([]), "is empty; set a value or omit it"),
+        ("vendor_class", table([]), "is empty; set a value or omit it"),
         ("ntp_servers", table([]), "must be an array of values, not a table"),
         ("ntp_servers", list([table([])]), "item 1: must have exactly one of `address`, `multicast`, `name`"),
         (
             "ntp_servers",
             list([table([("7", text("a"))])]),
-            "item 1: `7` is not known here; known are `address`",
+            "item 1: unknown sub-option `7`; expected one of `address`",
         ),
         ("map_t", table([("rules", list([]))]), "`rules` is missing"),
         (
             "map_t",
             table([("rule", list([]))]),
-            "`rule` is not known here; known are `rules`, `default_mapping`, and codes",
+            "unknown sub-option `rule`; expected `rules`, `default_mapping` or a numeric code",
         ),
-        ("map_t", table([("91", text("a"))]), "`91` is called `default_mapping`"),
+        ("map_t", table([("91", text("a"))]), "`91` must be set by its name, `default_mapping`"),
         ("encrypted_dns", list([table([("priority", number(1))])]), "item 1: name is missing"),
         (
             "encrypted_dns",
             list([table([("port", number(1))])]),
-            "`port` is not known here; known are `priority`",
+            "unknown field `port`; expected one of `priority`",
         ),
         ("softwire_source_binding", text("2001:db8::1/56"), "bits set past its length"),
         ("boot_file_parameters", texts([""]), "item 1: is empty"),
@@ -55,7 +55,7 @@ fn errors_say_where_in_the_value_and_what_to_write() {
             table([("8", text("a"))]),
             "8: must be a table of sub-options by name or code, not a string",
         ),
-        ("wpad", text("a"), "is not a known option"),
+        ("wpad", text("a"), "unknown option"),
         ("name-servers", text("2001:db8::53"), "did you mean `dns_servers`?"),
         ("dhcp6.bootfile-url", text("a"), "did you mean `boot_file_url`?"),
     ];
@@ -111,7 +111,7 @@ fn sv_113_data_that_never_fits_is_refused() {
             .check(250, &[0; DATA_LEN_MAX + 1])
             .unwrap_err()
             .message
-            .contains("ever fit into an answer")
+            .contains("fit in a response")
     );
 }
 
@@ -119,16 +119,16 @@ fn sv_113_data_that_never_fits_is_refused() {
 fn data_in_another_form_than_its_own_is_refused() {
     let dictionary = Dictionary::default();
     let refused = |code: u32, digits: &str| dictionary.check(code, &hex(digits)).unwrap_err().message;
-    assert!(refused(23, "").contains("has no octets"));
-    assert!(refused(23, "2001").contains("ends too early"));
-    assert!(refused(24, "0361").contains("ends too early"));
+    assert!(refused(23, "").contains("must not be empty"));
+    assert!(refused(23, "2001").contains("is truncated"));
+    assert!(refused(24, "0361").contains("is truncated"));
     assert!(refused(24, "03612e6200").contains("not a"), "a dot inside a label");
     assert!(refused(32, "00000001").contains("must be from 600"));
-    assert!(refused(82, "0000003c00").contains("octets too many"));
+    assert!(refused(82, "0000003c00").contains("trailing bytes"));
     assert!(refused(103, "6100").contains("NUL"));
     assert!(refused(137, "3c 20010db800000008").contains("bits set past"));
     assert!(refused(17, "0000").contains("enterprise"));
-    assert!(refused(17, "00000001 0002 0000 0001 0000").contains("after a higher code"));
+    assert!(refused(17, "00000001 0002 0000 0001 0000").contains("out of order"));
     assert!(refused(94, "").contains("is missing"));
 }
 
@@ -160,15 +160,15 @@ fn options_that_the_operator_defined_are_sent_and_read_by_their_type() {
 #[test]
 fn definitions_that_cannot_be_are_refused_with_their_field() {
     let cases = [
-        (definition("Wpad", 252, "string", None), "name", "is not usable"),
-        (definition("force", 252, "string", None), "name", "meaning of its own"),
-        (definition("dns_servers", 252, "string", None), "name", "meaning of its own"),
-        (definition("a", 23, "string", None), "code", "23 is `dns_servers`"),
+        (definition("Wpad", 252, "string", None), "name", "invalid name"),
+        (definition("force", 252, "string", None), "name", "reserved name"),
+        (definition("dns_servers", 252, "string", None), "name", "reserved name"),
+        (definition("a", 23, "string", None), "code", "23 is the built-in option `dns_servers`"),
         (definition("a", 1, "string", None), "code", "cannot be configured: identifiers"),
         (definition("a", 70_000, "string", None), "code", "at most 65535"),
-        (definition("a", 252, "text", None), "type", "`text` is no type"),
-        (definition("b", 251, "u8", None), "code", "is defined already"),
-        (definition("known", 252, "u8", None), "name", "is defined already"),
+        (definition("a", 252, "text", None), "type", "unknown type `text`"),
+        (definition("b", 251, "u8", None), "code", "is already defined"),
+        (definition("known", 252, "u8", None), "name", "is already defined"),
     ];
     for (wrong, field, expected) in cases {
         let errors = Dictionary::new(&[definition("known", 251, "u8", None), wrong]).unwrap_err();
@@ -216,5 +216,5 @@ fn op_02_vendor_options_are_known_in_whatever_order_they_were_defined_and_writte
     let named = vec![("vendor_options".to_owned(), value(["a", "b", "7", "c"]))];
     assert_eq!(dictionary.decode(&sent), Written { named, raw: Vec::new() });
     let twice = dictionary.check(17, &hex("00000007 0005 0001 08 0005 0001 08")).unwrap_err().message;
-    assert_eq!(twice, "`b` stands there 2 times");
+    assert_eq!(twice, "`b` appears 2 times, but is allowed only once");
 }

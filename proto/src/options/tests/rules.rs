@@ -32,19 +32,19 @@ fn ports(offset: u64, psid_length: u64, psid: u64) -> Value {
 fn op_02_port_parameters_that_no_softwire_can_use_are_refused() {
     let dictionary = Dictionary::default();
     let cases = [
-        (ports(6, 4, 3), "psid: has bits behind its first 4 (RFC 7598 §4.5): write 0x3000 for PSID 3"),
+        (ports(6, 4, 3), "psid: has bits set after the first 4 (RFC 7598 §4.5); write 0x3000 for PSID 3"),
         (ports(0, 16, 0xffff), ""),
         (ports(6, 4, 0x3000), ""),
         (ports(6, 0, 0), ""),
-        (ports(6, 0, 1), "psid: must be 0 without a `psid_length` (RFC 7598 §4.5)"),
+        (ports(6, 0, 1), "psid: must be 0 when `psid_length` is 0 (RFC 7598 §4.5)"),
         (
             ports(6, 4, 0x3100),
-            "psid: has bits behind its first 4 (RFC 7598 §4.5): write zeros there, as 0x3000",
+            "psid: has bits set after the first 4 (RFC 7598 §4.5); clear them to get 0x3000",
         ),
         (ports(12, 4, 0xf000), ""),
         (
             ports(15, 4, 0x3000),
-            "psid_length: 4 bits behind an offset of 15 are more than the 16 of a port (RFC 7598 §4.5)",
+            "psid_length: 4 bits at offset 15 do not fit in a 16-bit port number (RFC 7598 §4.5)",
         ),
     ];
     for (ports, expected) in cases {
@@ -88,14 +88,14 @@ fn op_02_service_parameters_that_clients_refuse_are_refused() {
     assert_eq!(said(table([alpn(), ("9", text("0x01")), ("10", text("0x02"))])), Ok(()));
     let hint = |key: &str, family: &str| {
         format!(
-            "item 2: parameters: {key}: is {family}, which may not stand here: write `addresses` (RFC 9463)"
+            "item 2: parameters: {key}: {family} is not allowed here; use `addresses` (RFC 9463)"
         )
     };
     assert_eq!(said(table([alpn(), ("4", text("0xc0000201"))])), Err(hint("4", "ipv4hint")));
     assert_eq!(said(table([("6", text("0x01"))])), Err(hint("6", "ipv6hint")));
     assert_eq!(
         said(table([alpn(), ("9", texts(["0x01", "0x02"]))])),
-        Err("item 2: parameters: 9: stands there 2 times, and may once (RFC 9460 §2.2)".to_owned())
+        Err("item 2: parameters: 9: appears 2 times, but is allowed only once (RFC 9460 §2.2)".to_owned())
     );
     let octets = |parameters: &str| {
         let data = hex(&format!("0001 0003 016100 0010 20010db8000000000000000000000001 {parameters}"));
@@ -103,7 +103,7 @@ fn op_02_service_parameters_that_clients_refuse_are_refused() {
     };
     assert_eq!(octets("0001 0003 026832 0009 0001 01"), Ok(()));
     assert!(octets("0004 0004 c0000201").unwrap_err().contains("ipv4hint"));
-    assert!(octets("0009 0001 01 0009 0001 02").unwrap_err().contains("stands there 2 times"));
+    assert!(octets("0009 0001 01 0009 0001 02").unwrap_err().contains("appears 2 times"));
 }
 
 /// Why a newly written value of an option is refused, if it is. Where it is in force already, it must pass.
@@ -121,7 +121,7 @@ fn op_02_places_that_are_too_short_are_doubted() {
     for (code, least) in [(36, 3), (63, 16)] {
         assert_eq!(dictionary.warning(code, &vec![0; least]), None, "{code}");
         let said = dictionary.warning(code, &vec![0; least - 1]).unwrap();
-        assert!(said.contains(&format!("needs {least} at least")), "{said}");
+        assert!(said.contains(&format!("needs at least {least} for")), "{said}");
     }
 }
 

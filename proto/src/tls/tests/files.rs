@@ -36,7 +36,7 @@ fn our_certificates_end_is_told_of_long_before_and_with_the_remedy() {
     assert_eq!(said(21), None);
     assert!(said(20).unwrap().contains("expires in 20 days: renew it"));
     assert!(said(1).unwrap().contains("expires in 24 hours"));
-    assert!(said(-1).unwrap().contains("has expired: open connections go on"));
+    assert!(said(-1).unwrap().contains("has expired: existing connections stay open"));
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn a_revocation_list_of_another_authority_is_refused_and_the_old_one_goes_on() {
     // The other authority has the same name, as one that was made anew may have.
     fs::copy(Authority::new().path().join("crl.pem"), files.crl.as_ref().unwrap()).unwrap();
     let error = tls.reload().unwrap_err().to_string();
-    assert!(error.contains("/crl.pem is not usable: it is of an authority that is not in "), "{error}");
+    assert!(error.contains("/crl.pem is not usable: it was issued by a CA that is not in "), "{error}");
     assert!(Material::load(&files).is_err(), "at the start too");
     assert_eq!(tls.current().identity().name(), "s");
 }
@@ -158,7 +158,7 @@ fn files_are_read_however_an_editor_saved_them_and_one_that_is_cut_off_is_called
     for (path, text) in paths.iter().zip(&good) {
         fs::write(path, &text[..text.len() / 2]).unwrap();
         let error = Material::load(&files).unwrap_err().to_string();
-        assert!(error.ends_with("is not usable: it is cut off: copy it again"), "{error}");
+        assert!(error.ends_with("is not usable: the file is truncated; copy it again"), "{error}");
         fs::write(path, text).unwrap();
     }
 }

@@ -138,7 +138,7 @@ async fn fo_301_a_wrong_cluster_is_refused() {
     assert_refused(
         &server,
         &stranger,
-        "another cluster",
+        "a different cluster",
         "belongs to cluster `paris`, but this is cluster `berlin`",
     )
     .await;
@@ -151,7 +151,7 @@ async fn fo_301_another_authority_is_refused_by_both_sides() {
     let mut stranger = theirs.issue("berlin", Role::Admin, "ada").files;
     let status = call(&dial(&server, &stranger, berlin())).await.unwrap_err();
     assert!(status.message().contains("not in our CA file"), "{status}");
-    assert!(server.refusal().await.contains("an authority that it does not know"));
+    assert!(server.refusal().await.contains("does not trust the CA"));
 
     // This stranger trusts our authority as well as its own. So it accepts the server, and only the server can refuse.
     let server = serve_store(&mut ours).await;
@@ -160,7 +160,7 @@ async fn fo_301_another_authority_is_refused_by_both_sides() {
     std::fs::write(&both, text.concat()).unwrap();
     stranger.ca = both;
     stranger.crl = None;
-    assert_refused(&server, &stranger, "authority that it does not know", "not in our CA file").await;
+    assert_refused(&server, &stranger, "does not trust the CA", "not in our CA file").await;
 }
 
 #[tokio::test]
@@ -169,8 +169,8 @@ async fn fo_301_another_authority_of_the_same_name_is_refused() {
     let server = serve_store(&mut ours).await;
     let stranger = theirs.issue("berlin", Role::Admin, "ada").files;
     let status = call(&dial(&server, &stranger, berlin())).await.unwrap_err();
-    assert!(status.message().contains("by another of the same name"), "{status}");
-    assert!(server.refusal().await.contains("another authority of the same name"));
+    assert!(status.message().contains("signed by a different CA with the same name"), "{status}");
+    assert!(server.refusal().await.contains("a different CA with the same name?"));
 }
 
 #[tokio::test]
@@ -260,17 +260,17 @@ async fn fo_301_a_server_that_is_not_the_intended_one_is_refused_by_the_client()
     let server = serve_store(&mut authority).await;
     let admin = authority.issue("berlin", Role::Admin, "ada").files;
     let wrong = [
-        (ExpectedServer::store("berlin", "store-2"), "wanted leasehold://berlin/store/store-2"),
-        (ExpectedServer::any_store("paris"), "wanted leasehold://paris/store/*"),
+        (ExpectedServer::store("berlin", "store-2"), "expected leasehold://berlin/store/store-2"),
+        (ExpectedServer::any_store("paris"), "expected leasehold://paris/store/*"),
         (
             ExpectedServer { cluster: "berlin".to_owned(), role: Role::Frontend, name: None },
-            "wanted leasehold://berlin/frontend/*",
+            "expected leasehold://berlin/frontend/*",
         ),
     ];
     for (expected, says) in wrong {
         let status = call(&dial(&server, &admin, expected)).await.unwrap_err();
         assert_eq!(status.code(), Code::Unavailable);
-        assert!(status.message().contains("reached leasehold://berlin/store/store-1"), "{status}");
+        assert!(status.message().contains("connected to leasehold://berlin/store/store-1"), "{status}");
         assert!(status.message().contains(says), "{status}");
     }
     assert_eq!(server.stats.accepted(), 0);
@@ -283,7 +283,7 @@ async fn an_admins_certificate_cannot_serve() {
     let server = serve(&Security::open(admin.clone()).unwrap(), ConnectionLimits::default()).await;
     let expected = ExpectedServer { cluster: "berlin".to_owned(), role: Role::Admin, name: None };
     let status = call(&dial(&server, &admin, expected)).await.unwrap_err();
-    assert!(status.message().contains("not for this use"), "{status}");
+    assert!(status.message().contains("not valid for this purpose"), "{status}");
 }
 
 #[tokio::test]
@@ -346,7 +346,7 @@ async fn fo_304_sec_11_a_silent_connection_is_closed_in_time_and_garbage_at_once
     let server = serve(&Security::open(files).unwrap(), limits).await;
     let mut silent = TcpStream::connect(server.address).await.unwrap();
     assert_eq!(silent.read(&mut [0; 64]).await.unwrap(), 0);
-    assert!(server.refusal().await.contains("no TLS handshake in time"));
+    assert!(server.refusal().await.contains("TLS handshake timed out"));
 
     let server = serve_store(&mut authority).await;
     let mut garbage = TcpStream::connect(server.address).await.unwrap();
@@ -504,7 +504,7 @@ async fn fo_306_plain_text_works_on_loopback_only() {
     // `may_dial` decides before anything is sent, so this test sends nothing to these addresses.
     for far in ["192.0.2.1:1", "[2001:db8::1]:1", "[::ffff:192.0.2.1]:1", "0.0.0.0:1"] {
         let refused = connect::may_dial(&Security::InsecureLoopback, far.parse().unwrap()).unwrap_err();
-        assert!(refused.to_string().contains(&format!("plain text to {far} is refused")), "{refused}");
+        assert!(refused.to_string().contains(&format!("cannot connect to {far} without TLS")), "{refused}");
     }
     assert!(connect::may_dial(&Security::InsecureLoopback, server.address).is_ok());
 }

@@ -57,7 +57,7 @@ async fn sec_11_one_connection_has_so_many_calls_under_way_and_others_have_their
 #[test]
 fn what_is_open_is_told_with_the_remedy() {
     let open = Security::InsecureLoopback.what_is_open().unwrap();
-    assert!(open.contains("every user of this machine") && open.contains("use [tls]"), "{open}");
+    assert!(open.contains("any local user") && open.contains("use [tls]"), "{open}");
     let mut authority = Authority::new();
     let mut files = authority.issue("berlin", Role::Frontend, "fe-a").files;
     assert_eq!(Security::open(files.clone()).unwrap().what_is_open(), None);
