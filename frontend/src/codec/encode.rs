@@ -23,13 +23,13 @@ const OPEN_OPTIONS_MAX: usize = RELAY_LEVELS_MAX + 8;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EncodeError {
     /// The message would be longer than the caller allows: leave options out, or raise the limit.
-    #[error("the message does not fit into {limit_bytes} octets: send fewer options")]
+    #[error("message exceeds {limit_bytes} bytes; send fewer options")]
     MessageTooLong {
         /// The caller's limit.
         limit_bytes: usize,
     },
     /// The data of one option would be longer than a 16-bit length can say.
-    #[error("option {code} would hold {len_bytes} octets, more than 65535: shorten its value")]
+    #[error("option {code} is too long ({len_bytes} bytes, maximum 65535); shorten its value")]
     OptionTooLong {
         /// Option code.
         code: u16,
@@ -37,22 +37,22 @@ pub enum EncodeError {
         len_bytes: usize,
     },
     /// A prefix length above 128.
-    #[error("prefix length {len_bits} is above 128")]
+    #[error("prefix length {len_bits} exceeds 128")]
     BadPrefixLength {
         /// The length given.
         len_bits: u8,
     },
     /// An option was ended that was not begun.
-    #[error("no option is open to be ended: a begin is missing")]
+    #[error("cannot close an option: none is open")]
     NoOpenOption,
     /// The message was finished inside an option.
-    #[error("{open} options were begun and not ended")]
+    #[error("{open} options were opened but not closed")]
     OpenOption {
         /// How many options are still open.
         open: usize,
     },
     /// Options nest deeper than any DHCPv6 message has reason to.
-    #[error("options nest deeper than {OPEN_OPTIONS_MAX} levels")]
+    #[error("options are nested more than {OPEN_OPTIONS_MAX} levels deep")]
     NestedTooDeep,
 }
 

@@ -137,11 +137,11 @@ impl UnservedInterface {
         let Self { interface, link, meant } = self;
         let remedy = match meant {
             Some(meant) => format!("did you mean `{meant}`?"),
-            None => "write the same name in both".to_owned(),
+            None => "use the same name in both files".to_owned(),
         };
         format!(
-            "no client on interface {interface} is served: its `link` in this frontend's file is `{link}`, and the network \
-             file has no [[link]] of that name: {remedy}"
+            "clients on interface {interface} are not being served: the node file sets `link` to `{link}`, \
+             but the network file has no such [[link]]; {remedy}"
         )
     }
 }
@@ -177,8 +177,8 @@ fn open_to_clients(network: &Network, interfaces: &[Interface]) -> Vec<String> {
 /// The warning about an interface on which clients can pose as a relay.
 fn open_words(interface: &str) -> String {
     format!(
-        "every host on interface {interface} can play relay, and so take and release leases of any link: its [[interface]] \
-         has `link` and `relays = true`. Let relays speak by an interface of their own, or name them under [server] relays \
-         in the network file"
+        "any host on interface {interface} can pose as a relay and obtain or release leases on any link, \
+         because the [[interface]] sets both `link` and `relays = true`. Use a separate interface for \
+         relays, or list them under [server] relays in the network file"
     )
 }

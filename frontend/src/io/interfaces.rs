@@ -90,18 +90,17 @@ impl InterfaceWatch {
             let problem = match (&membership, state) {
                 (Err(error), _) => Some(error.to_string()),
                 (Ok(()), InterfaceState::Absent) => Some(
-                    "there is none of that name now (`ip link` lists what there is); it is served once it appears"
-                        .to_owned(),
+                    "no such interface (see `ip link`); it will be used as soon as it appears".to_owned(),
                 ),
                 (Ok(()), InterfaceState::Down) => {
-                    Some(format!("it is down (`ip link set dev {} up`)", config.name))
+                    Some(format!("it is down; run `ip link set dev {} up`", config.name))
                 }
                 (Ok(()), InterfaceState::NoCarrier) => {
-                    Some("it has no carrier: is the cable in, and the other end up?".to_owned())
+                    Some("no carrier; check the cable and the switch port".to_owned())
                 }
                 (Ok(()), InterfaceState::NoLinkLocal) => Some(format!(
-                    "it has no usable link-local address: none, a duplicate, or one that is still being checked (`ip -6 \
-                     address show dev {}`)",
+                    "no usable link-local address (missing, duplicate or tentative); see `ip -6 address \
+                     show dev {}`",
                     config.name
                 )),
                 (Ok(()), InterfaceState::Up) => None,
@@ -114,13 +113,15 @@ impl InterfaceWatch {
                 changed = true;
                 match problem {
                     Some(problem) => {
+                        // Log reference: An interface in the node file is unavailable. Bring it up or correct
+                        // its name. The frontend detects automatically when the interface comes back.
                         tracing::warn!(
                             event = "interface_down",
-                            "interface {} does not serve: {problem}",
+                            "interface {} is unavailable: {problem}",
                             config.name
                         );
                     }
-                    None => tracing::info!(event = "interface_up", "interface {} serves", config.name),
+                    None => tracing::info!(event = "interface_up", "interface {} is up", config.name),
                 }
             }
         }
@@ -142,7 +143,7 @@ impl InterfaceWatch {
             }
         });
         let thread = thread.map_err(|e| SocketError::System {
-            doing: "starting the thread that watches interfaces",
+            doing: "starting the interface monitor thread",
             errno: nix::errno::Errno::from_raw(e.raw_os_error().unwrap_or(0)),
         })?;
         Ok(InterfaceWatchThread { stop: Some(stop), thread: Some(thread) })

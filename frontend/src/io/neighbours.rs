@@ -13,8 +13,8 @@ const BOUND: &str = "/proc/sys/net/ipv6/neigh/default/gc_thresh3";
 const DEFAULT: u64 = 1024;
 
 /// What the operator can do.
-pub const REMEDY: &str = "raise the sysctls net.ipv6.neigh.default.gc_thresh2 and gc_thresh3 above the number of hosts \
-                          on this machine's links (8192 and 16384, say)";
+pub const REMEDY: &str = "raise the sysctls net.ipv6.neigh.default.gc_thresh2 and gc_thresh3 above the \
+                          number of directly attached hosts (for example, to 8192 and 16384)";
 
 /// The limit, if it can be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,7 +33,7 @@ impl NeighboursMax {
     pub fn read() -> std::io::Result<Self> {
         match std::fs::read_to_string(BOUND) {
             Ok(text) => {
-                let bound = text.trim().parse().map_err(|_| std::io::Error::other("it holds no number"))?;
+                let bound = text.trim().parse().map_err(|_| std::io::Error::other("expected an integer"))?;
                 Ok(Self::Known(bound))
             }
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Self::Elsewhere),
@@ -48,12 +48,12 @@ impl NeighboursMax {
         match self {
             Self::Known(bound) if bound > DEFAULT => None,
             Self::Known(bound) => Some(format!(
-                "this kernel keeps {bound} IPv6 neighbours at most: where more clients than that are on this machine's \
-                 own links, their answers are lost when many come at once. Then {REMEDY}"
+                "the kernel's IPv6 neighbour table is limited to {bound} entries. If more clients are \
+                 directly attached, responses can be lost during bursts; {REMEDY}"
             )),
             Self::Elsewhere => Some(format!(
-                "how many IPv6 neighbours the kernel keeps cannot be read in this network namespace: where more than \
-                 {DEFAULT} clients are on this machine's own links, {REMEDY}, outside of the namespace"
+                "cannot read the IPv6 neighbour table limit in this network namespace. If more than \
+                 {DEFAULT} clients are directly attached, {REMEDY} outside the namespace"
             )),
         }
     }

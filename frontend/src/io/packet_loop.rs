@@ -57,13 +57,13 @@ pub trait PacketHandler: Send {
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum PacketLoopError {
     /// Waiting failed.
-    #[error("the packet thread cannot wait for its socket: {0}; restart the frontend")]
+    #[error("the packet thread cannot poll its socket: {0}; restart the frontend")]
     Wait(Errno),
     /// Receiving failed again and again.
-    #[error("the packet thread cannot receive any more: {0}, many times in a row; restart the frontend")]
+    #[error("the packet thread repeatedly failed to receive: {0}; restart the frontend")]
     Receive(Errno),
     /// The thread could not be started.
-    #[error("the packet thread cannot be started: {0}; is a limit on processes or memory reached?")]
+    #[error("cannot start the packet thread: {0}; check the process and memory limits")]
     Start(Errno),
     /// The handler panicked: a bug.
     #[error("the packet thread panicked: {0}")]
@@ -185,5 +185,5 @@ impl<H> PacketThread<H> {
 
 fn panic_words(panic: &(dyn std::any::Any + Send)) -> String {
     let words = panic.downcast_ref::<&str>().map(|words| (*words).to_owned());
-    words.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "without words".to_owned())
+    words.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no panic message".to_owned())
 }

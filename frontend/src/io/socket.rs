@@ -65,8 +65,9 @@ impl Default for SocketConfig {
 pub enum SocketError {
     /// The port is a privileged one.
     #[error(
-        "not allowed to bind UDP {local}: ports below 1024 need the capability CAP_NET_BIND_SERVICE; grant it (systemd: \
-         AmbientCapabilities=CAP_NET_BIND_SERVICE; by hand: setcap cap_net_bind_service=+ep on the program) or run as root"
+        "cannot bind UDP {local}: ports below 1024 require CAP_NET_BIND_SERVICE; set \
+         AmbientCapabilities=CAP_NET_BIND_SERVICE in the systemd unit, run `setcap \
+         cap_net_bind_service=+ep` on the binary, or run as root"
     )]
     NotPermitted {
         /// What was to be bound.
@@ -74,8 +75,8 @@ pub enum SocketError {
     },
     /// Another process serves there.
     #[error(
-        "UDP {local} is in use: another DHCPv6 server or relay runs on this host (`ss -ulpn` shows which); stop it, or \
-         give this frontend an address or a network namespace of its own"
+        "UDP {local} is in use by another DHCPv6 server or relay (see `ss -ulpn`); stop it, or use a \
+         separate address or network namespace for this frontend"
     )]
     InUse {
         /// What was to be bound.
@@ -83,8 +84,8 @@ pub enum SocketError {
     },
     /// No interface has the address.
     #[error(
-        "no interface of this host has the address {local}, or it is still being checked for duplicates: configure it \
-         first (`ip -6 address` lists what there is), or listen on [::]"
+        "cannot bind UDP {local}: the address is not configured on any interface or is still tentative \
+         (see `ip -6 address`); configure it first, or listen on [::]"
     )]
     NoSuchAddress {
         /// What was to be bound.
@@ -92,13 +93,14 @@ pub enum SocketError {
     },
     /// The kernel has no IPv6.
     #[error(
-        "this kernel has no IPv6: enable it (module ipv6, no ipv6.disable=1 on the kernel's command line)"
+        "IPv6 is not available in this kernel; load the ipv6 module and remove any ipv6.disable=1 from the \
+         kernel command line"
     )]
     NoIpv6,
     /// Groups were to be joined on a socket that cannot receive them.
     #[error(
-        "interface {interface} is to hear clients or site multicast, but the socket is bound to {local}, which hears \
-         unicast to that address only: listen on [::], or unmark the interface"
+        "interface {interface} is configured for direct clients or site multicast, but a socket bound to \
+         {local} receives only unicast; listen on [::], or remove those settings from the interface"
     )]
     MulticastNeedsAnyAddress {
         /// The interface.
@@ -107,13 +109,13 @@ pub enum SocketError {
         local: SocketAddrV6,
     },
     /// The name cannot be one of an interface.
-    #[error("{name:?} cannot be an interface: names have 1 to 15 bytes, without '/' and white space")]
+    #[error("invalid interface name {name:?}: expected 1 to 15 bytes without '/' or whitespace")]
     BadInterfaceName {
         /// The name.
         name: String,
     },
     /// The interface was listed twice.
-    #[error("interface {name} is listed twice: merge the two entries")]
+    #[error("interface {name} is listed twice; merge the two entries")]
     InterfaceTwice {
         /// The name.
         name: String,
@@ -142,9 +144,10 @@ fn join_remedy(errno: Errno) -> &'static str {
     match errno {
         Errno::ENOMEM | Errno::ENOBUFS => "raise the sysctl net.core.optmem_max",
         Errno::ENODEV | Errno::EINVAL | Errno::EADDRNOTAVAIL => {
-            "is IPv6 enabled on it (sysctl net.ipv6.conf.*.disable_ipv6, an MTU of at least 1280)?"
+            "check that IPv6 is enabled on it (sysctl net.ipv6.conf.*.disable_ipv6) and its MTU is at \
+             least 1280"
         }
-        _ => "it will be tried again",
+        _ => "will retry",
     }
 }
 

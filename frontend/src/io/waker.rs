@@ -33,10 +33,8 @@ impl Waker {
     /// [`SocketError::System`] when the process has no descriptor left.
     pub fn new() -> Result<Self, SocketError> {
         let flags = EfdFlags::EFD_NONBLOCK | EfdFlags::EFD_CLOEXEC;
-        let counter = EventFd::from_flags(flags).map_err(|errno| SocketError::System {
-            doing: "making the wake-up of the packet thread",
-            errno,
-        })?;
+        let counter = EventFd::from_flags(flags)
+            .map_err(|errno| SocketError::System { doing: "creating the packet thread's eventfd", errno })?;
         let shared = Shared { counter, pending: AtomicBool::new(false), stopping: AtomicBool::new(false) };
         Ok(Self { shared: Arc::new(shared) })
     }

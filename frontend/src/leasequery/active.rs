@@ -82,8 +82,10 @@ pub(super) async fn stream(
     let (mut next, mut missing) = (next_piece(&mut watch).await, None);
     if next == Err(FeedError::TooOld) {
         watch = desk.feed.watch(selection, None);
-        (next, missing) =
-            (next_piece(&mut watch).await, Some((status::DATA_MISSING, "ask in bulk for what was before")));
+        (next, missing) = (
+            next_piece(&mut watch).await,
+            Some((status::DATA_MISSING, "use bulk leasequery for earlier changes")),
+        );
     }
     let mut piece = match next {
         Ok(piece) => piece,

@@ -103,11 +103,9 @@ impl Desk {
     fn count(&self, fate: Fate, from: Ipv6Addr, why: impl std::fmt::Display) {
         let count = self.counts.0[fate as usize].fetch_add(1, Ordering::Relaxed) + 1;
         if fate != Fate::Answered && count.is_power_of_two() {
-            tracing::warn!(
-                event = "leasequery_unanswered",
-                count,
-                "a leasequery of {from} is not answered: {why}"
-            );
+            // Log reference: A leasequery was dropped. If the requestor is yours, fix the reported cause.
+            // Repeats are logged at a decreasing rate.
+            tracing::warn!(event = "leasequery_unanswered", count, "dropped a leasequery from {from}: {why}");
         }
     }
 
@@ -146,7 +144,7 @@ impl Leasequery {
             .thread_name("leasequery")
             .enable_all()
             .build();
-        let runtime = runtime.map_err(|error| format!("its thread cannot be started: {error}"))?;
+        let runtime = runtime.map_err(|error| format!("cannot start the leasequery thread: {error}"))?;
         let handle = runtime.handle().clone();
         let service = Self { runtime: Some(runtime), counts: Arc::default() };
         let _inside = handle.enter();

@@ -51,11 +51,13 @@ impl<'m> Query<'m> {
             .map(|code| both.iter().find_map(|options| options.first(code)));
         let selection = match parts {
             _ if times.iter().flatten().any(|time| time.len() != 4) => {
-                Err(malformed("a time has four octets"))
+                Err(malformed("a time option must be 4 bytes long"))
             }
-            _ if is_active && times[1].is_some() => Err(malformed("an active leasequery has no end time")),
+            _ if is_active && times[1].is_some() => {
+                Err(malformed("an active leasequery must not have an end time"))
+            }
             Some((query_type, link, inside)) => selection(query_type, link, inside, is_on_tcp),
-            None if query.is_some() => Err(malformed("the query option cannot be read")),
+            None if query.is_some() => Err(malformed("malformed query option")),
             None => Ok(LeaseSelection::default()),
         };
         Some(Self {
@@ -93,19 +95,25 @@ fn selection(
     };
     let by = match query_type {
         BY_ADDRESS => Some(By::Address(
-            needed(opt::IA_ADDR, |data| data.len() >= 24, "it needs an IA Address")?[..16].to_vec(),
+            needed(opt::IA_ADDR, |data| data.len() >= 24, "missing or invalid IA Address")?[..16].to_vec(),
         )),
-        BY_CLIENT_ID => Some(By::Duid(needed(opt::CLIENT_ID, is_duid, "it needs the client's Client ID")?)),
-        BY_RELAY_ID..=BY_REMOTE_ID if !is_on_tcp => return Err((status::NOT_ALLOWED, "ask this on TCP")),
+        BY_CLIENT_ID => {
+            Some(By::Duid(needed(opt::CLIENT_ID, is_duid, "missing or invalid Client ID in the query")?))
+        }
+        BY_RELAY_ID..=BY_REMOTE_ID if !is_on_tcp => {
+            return Err((status::NOT_ALLOWED, "this query type requires TCP"));
+        }
         BY_RELAY_ID => {
-            Some(By::RelayId(needed(opt::RELAY_ID, |data| !data.is_empty(), "it needs a Relay-Id")?))
+            Some(By::RelayId(needed(opt::RELAY_ID, |data| !data.is_empty(), "missing or empty Relay-Id")?))
         }
-        BY_LINK_ADDRESS if link_address.is_empty() => return Err(malformed("it needs a link-address")),
+        BY_LINK_ADDRESS if link_address.is_empty() => return Err(malformed("missing link-address")),
         BY_LINK_ADDRESS => None,
-        BY_REMOTE_ID => {
-            Some(By::RemoteId(needed(opt::REMOTE_ID, |data| data.len() >= 4, "it needs a Remote-Id")?))
-        }
-        _ => return Err((status::UNKNOWN_QUERY_TYPE, "the types 1 to 5 are known")),
+        BY_REMOTE_ID => Some(By::RemoteId(needed(
+            opt::REMOTE_ID,
+            |data| data.len() >= 4,
+            "missing or invalid Remote-Id",
+        )?)),
+        _ => return Err((status::UNKNOWN_QUERY_TYPE, "only query types 1 to 5 are supported")),
     };
     Ok(LeaseSelection { by, link_address, only_prefixes: false })
 }

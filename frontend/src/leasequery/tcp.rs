@@ -26,8 +26,8 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after a connection could not be accepted, as when no file can be opened.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub(super) const NO_STORE: Status =
-    (status::QUERY_TERMINATED, "the lease store is out of reach: ask another server");
-pub(super) const NO_LINK: Status = (status::NOT_CONFIGURED, "there is no such link");
+    (status::QUERY_TERMINATED, "the lease store is unreachable; try another server");
+pub(super) const NO_LINK: Status = (status::NOT_CONFIGURED, "no such link");
 
 pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
@@ -104,11 +104,11 @@ pub(super) async fn serve(listener: TcpListener, desk: Arc<Desk>) {
         };
         let (desk, from) = (Arc::clone(&desk), *from.ip());
         if !desk.allows(from) {
-            desk.count(Fate::NotAllowed, from, "it is not in `allow`");
+            desk.count(Fate::NotAllowed, from, "the address is not in `allow`");
         } else if let Ok(place) = Arc::clone(&places).try_acquire_owned() {
             tokio::spawn(async move {
                 if let Err(error) = talk(stream, from, &desk).await {
-                    tracing::debug!(%error, %from, "a requestor's connection ends");
+                    tracing::debug!(%error, %from, "requestor connection closed");
                 }
                 drop(place);
             });
@@ -132,13 +132,15 @@ async fn talk(stream: TcpStream, from: Ipv6Addr, desk: &Desk) -> io::Result<()> 
         (Some(files), Some(chain)) => tokio::select! {
             biased;
             error = tls::rejected(files, &chain) => {
-                tracing::warn!(event = "requestor_sent_away", "the connection of {from} is ended: {error}");
+                // Log reference: A leasequery connection was closed because the requestor's certificate
+                // failed revalidation. No action is needed if you revoked the certificate.
+                tracing::warn!(event = "requestor_sent_away", "closed the connection from {from}: {error}");
                 Ok(())
             }
             ended = answer_all(connection, first, desk) => ended,
         },
         (Some(_), None) if !desk.config.insecure => {
-            desk.count(Fate::NotAllowed, from, "it does not begin with StartTLS");
+            desk.count(Fate::NotAllowed, from, "the first message must be StartTLS");
             Ok(())
         }
         _ => answer_all(connection, first, desk).await,
@@ -172,7 +174,7 @@ async fn start_tls(
     connection.frame(|out| {
         out.message(msg::REPLY, id)?;
         if acceptor.is_none() {
-            out.status_code(status::TLS_CONNECTION_REFUSED, "this server has no TLS")
+            out.status_code(status::TLS_CONNECTION_REFUSED, "TLS is not configured on this server")
         } else {
             Ok(())
         }
@@ -196,7 +198,8 @@ async fn answer(connection: &mut Connection, message: &[u8], desk: &Desk) -> io:
         desk.count(
             Fate::Discarded,
             connection.from,
-            "it cannot be read, is for another server, or this one has no network yet",
+            "the query is malformed or addressed to another server, or no network configuration is loaded \
+             yet",
         );
         return Ok(false);
     };
@@ -204,7 +207,7 @@ async fn answer(connection: &mut Connection, message: &[u8], desk: &Desk) -> io:
     let is_active = message.first() == Some(&msg::ACTIVE_LEASEQUERY);
     let refusal = match &query.selection {
         _ if is_active && !desk.config.active => {
-            (status::NOT_SUPPORTED, "this server answers no active leasequery")
+            (status::NOT_SUPPORTED, "active leasequery is disabled on this server")
         }
         Err(status) => *status,
         Ok(selection) if is_active => {

@@ -21,7 +21,7 @@ const JUDGE_EACH: Duration = Duration::from_secs(1);
 /// All items of one kind in a file, at least one.
 fn read<T: PemObject>(file: &Path, wanted: &str) -> Result<Vec<T>, String> {
     let text =
-        pem_text(std::fs::read(file).map_err(|error| format!("{} cannot be read: {error}", file.display()))?);
+        pem_text(std::fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?);
     let items = T::pem_slice_iter(&text).collect::<Result<Vec<T>, Error>>();
     let items = items.and_then(|items| if items.is_empty() { Err(Error::NoItemsFound) } else { Ok(items) });
     items.map_err(|error| format!("{}: {}", file.display(), explain_pem(&error, &text, wanted)))

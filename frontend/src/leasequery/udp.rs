@@ -54,11 +54,11 @@ impl Datagrams {
         }
         let (desk, from) = (&self.desk, *packet.source.ip());
         if !desk.allows(from) {
-            desk.count(Fate::NotAllowed, from, "it is not in `allow`");
+            desk.count(Fate::NotAllowed, from, "the address is not in `allow`");
             return true;
         }
         let Ok(place) = self.places.clone().try_reserve_owned() else {
-            desk.count(Fate::Overload, from, "too many queries wait");
+            desk.count(Fate::Overload, from, "too many queries are pending");
             return true;
         };
         let path = ReplyPath {
@@ -68,7 +68,7 @@ impl Datagrams {
         };
         let (desk, bytes, waker) = (Arc::clone(desk), packet.bytes.to_vec(), self.waker.clone());
         self.runtime.spawn(async move {
-            let late = |_| Err((Fate::NoStore, "the store is too slow".to_owned()));
+            let late = |_| Err((Fate::NoStore, "timed out waiting for the store".to_owned()));
             match tokio::time::timeout(ANSWER_WITHIN, answer(&desk, &bytes, path)).await.unwrap_or_else(late)
             {
                 Ok(answer) => {
@@ -114,26 +114,27 @@ async fn answer(
     let discarded = |why: &str| (Fate::Discarded, why.to_owned());
     let is_relayed = bytes.first() == Some(&msg::RELAY_FORWARD);
     let chain = is_relayed.then(|| RelayChain::decode(bytes, &mut OptionBudget::new()));
-    let chain = chain.transpose().map_err(|_| discarded("its relay's message cannot be read"))?;
+    let chain = chain.transpose().map_err(|_| discarded("malformed relay message"))?;
     if let Some(chain) = &chain {
         if !desk.allows(chain.client_address()) {
             return Err((
                 Fate::NotAllowed,
-                format!("it relays for {}, which is not in `allow`", chain.client_address()),
+                format!("the query was relayed for {}, which is not in `allow`", chain.client_address()),
             ));
         }
         path.destination.set_port(chain.reply_port(path.destination.port()));
     }
     let query = Query::read(chain.as_ref().map_or(bytes, RelayChain::payload), false);
-    let query = query.ok_or_else(|| discarded("it cannot be read, or lacks its Client ID or its query"))?;
-    let server = desk
-        .server_duid(query.server_id)
-        .ok_or_else(|| discarded("it is for another server, or this one has no network yet"))?;
+    let query = query
+        .ok_or_else(|| discarded("the message is malformed, or its Client ID or query option is missing"))?;
+    let server = desk.server_duid(query.server_id).ok_or_else(|| {
+        discarded("the query is addressed to another server, or no network configuration is loaded yet")
+    })?;
     let found = match &query.selection {
         Err(status) => Err(*status),
         Ok(selection) => match leases(desk, selection).await {
             Ok(found) => Ok(found),
-            Err(FeedError::NotConfigured(_)) => Err((status::NOT_CONFIGURED, "there is no such link")),
+            Err(FeedError::NotConfigured(_)) => Err((status::NOT_CONFIGURED, "no such link")),
             // Silence makes the requestor ask another server.
             Err(error) => return Err((Fate::NoStore, error.to_string())),
         },
@@ -156,6 +157,6 @@ async fn answer(
         Some(chain) => encode_relay_reply(chain, &mut writer, write),
         None => write(&mut writer),
     }
-    .map_err(|_| discarded("its answer is too long"))?;
+    .map_err(|_| discarded("the response is too large"))?;
     Ok((out, path))
 }

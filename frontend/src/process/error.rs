@@ -9,15 +9,15 @@ use crate::io::{SocketError, packet_loop::PacketLoopError};
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// No store node is configured.
-    #[error("no store node is configured: list at least one address (`store` under [frontend])")]
+    #[error("no store node is configured; list at least one address in `store` under [frontend]")]
     NoStore,
     /// A store node's address, or the certificates, cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// The certificate is not this frontend's.
     #[error(
-        "the certificate in [tls] is that of {found}, but by its `name` and `cluster` this frontend is {wanted}: give it its \
-         own certificate (`leasehold certs issue`), or mend the names"
+        "the certificate in [tls] was issued to {found}, but `name` and `cluster` identify this frontend \
+         as {wanted}; issue a matching certificate with `leasehold certs issue`, or correct those keys"
     )]
     WrongCertificate {
         /// The identity by the configuration.
@@ -38,11 +38,9 @@ pub enum StartError {
     #[error(transparent)]
     Packets(#[from] PacketLoopError),
     /// The runtime of the session cannot be started.
-    #[error(
-        "the threads of the session with the store cannot be started: {0}; is a limit on processes or memory reached?"
-    )]
+    #[error("cannot start the store session threads: {0}; check the process and memory limits")]
     Runtime(std::io::Error),
     /// The kernel gives no random numbers.
-    #[error("the kernel gives no random numbers: {0}")]
+    #[error("cannot get random numbers from the kernel: {0}")]
     Entropy(getrandom::Error),
 }

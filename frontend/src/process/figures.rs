@@ -55,11 +55,12 @@ impl FrontendFigures {
         let others = match crowded.len() {
             1 => String::new(),
             all => {
-                format!(". {all} links are at or near their limit: `leasehold frontend-status` lists them")
+                format!(". {all} links are at or near their limit; see `leasehold frontend-status`")
             }
         };
         Some(format!(
-            "{} Ended leases count until they are free. Raise the limit in the network file{others}",
+            "{} Ended leases count until their addresses are freed. Raise the limit in the network \
+             file{others}",
             fullest.sentence()
         ))
     }

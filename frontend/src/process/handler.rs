@@ -177,10 +177,14 @@ impl EngineHandler {
         let clocks = ClockPair::sample();
         let drift = clocks.drift_since(&self.clocks);
         if drift > PAUSE_SUSPECTED_AFTER {
+            // Log reference: The machine was paused or its clock was stepped, so no leases are assigned until
+            // the store responds. A single occurrence needs no action. Configure time synchronisation to slew
+            // the clock, and avoid pausing the machine.
             tracing::warn!(
                 event = "clock_jumped",
                 drift_ms = drift.as_millis(),
-                "this machine was paused, or its clock was set: nothing is leased until the store was heard"
+                "this machine was paused or its clock was stepped; not assigning leases until the store \
+                 responds"
             );
             self.parts.engine.clock_jumped(now);
             self.clock_jumps += 1;
@@ -224,7 +228,7 @@ impl EngineHandler {
                     if self.parts.engine.has_reached_store() {
                         tracing::info!(
                             event = "telling_store",
-                            "stopping: the store is told what it does not know yet"
+                            "shutting down; sending unreported updates to the store"
                         );
                     }
                     self.parts.engine.begin_stop(now);
@@ -289,7 +293,14 @@ impl EngineHandler {
                 // `Disconnected` will follow in the inbox, after any message that explains it.
                 Err(LineError::Broken) => break,
                 Err(error @ LineError::Full) => {
-                    tracing::warn!(event = "store_too_slow", %error, "the store does not keep up: connecting anew");
+                    // Log reference: The store is not reading updates fast enough, so the frontend is
+                    // reconnecting. If this recurs, check the store nodes' load, disks and network
+                    // connectivity.
+                    tracing::warn!(
+                        event = "store_too_slow",
+                        %error,
+                        "the store is not keeping up; reconnecting"
+                    );
                     self.hang_up(now);
                 }
             }

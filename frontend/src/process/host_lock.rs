@@ -38,8 +38,8 @@ const NETWORK_FILE_SYSTEMS: [FsType; 5] =
 pub enum HostLockError {
     /// Another process has the lock.
     #[error(
-        "{} is locked: another process of this frontend runs on this machine. Stop it; or, if it is another frontend, name \
-         a file of its own for this one (`lock_file`)",
+        "{} is locked: this frontend is already running on this machine. Stop the other process or, if it \
+         is a different frontend, set a separate `lock_file` for each",
         path.display()
     )]
     Held {
@@ -56,8 +56,8 @@ pub enum HostLockError {
     },
     /// The file is on a network file system, where a lock proves nothing.
     #[error(
-        "{} lies on a network file system, where a lock can be lost while its holder lives: name a file on a disk of this \
-         machine (`lock_file`)",
+        "{} is on a network file system, where locks are unreliable; set `lock_file` to a path on a local \
+         disk",
         path.display()
     )]
     Network {
@@ -65,15 +65,15 @@ pub enum HostLockError {
         path: PathBuf,
     },
     /// The file belongs to another user.
-    #[error("{} is not a file of {}: remove it, or name another (`lock_file`)", path.display(), this_user())]
+    #[error("{} is not a file owned by {}; remove it or change `lock_file`", path.display(), this_user())]
     Foreign {
         /// The file.
         path: PathBuf,
     },
     /// The file has other content, which somebody may need.
     #[error(
-        "{} is not a lock file of a frontend: something else is in it. Name another file (`lock_file`), or remove this one if \
-         nobody needs it",
+        "{} is not a frontend lock file: unexpected content; change `lock_file`, or remove the file if it \
+         is not needed",
         path.display()
     )]
     NotALock {
@@ -81,7 +81,7 @@ pub enum HostLockError {
         path: PathBuf,
     },
     /// The kernel does not give the id of this boot.
-    #[error("{BOOT_ID} cannot be read: {0}")]
+    #[error("cannot read {BOOT_ID}: {0}")]
     BootId(std::io::Error),
 }
 
@@ -90,19 +90,21 @@ fn file_words(path: &Path, error: &std::io::Error) -> String {
     let folder = path.parent().map_or_else(|| "/".into(), |folder| folder.display().to_string());
     match error.kind() {
         ErrorKind::NotFound => {
-            format!("{file} cannot be made: there is no folder {folder}. Make it, and let {user} write to it")
+            format!(
+                "cannot create {file}: directory {folder} does not exist; create it and make it writable \
+                 by {user}"
+            )
         }
         ErrorKind::PermissionDenied => {
             format!(
-                "{user} may not write to {file}: give it the folder (`chown`), or name another file (`lock_file`)"
+                "{user} cannot write to {file}; make that user the directory's owner (`chown`) or change \
+                 `lock_file`"
             )
         }
         ErrorKind::ReadOnlyFilesystem => {
-            format!(
-                "{file} lies on a file system that is read-only for this process: name another file (`lock_file`)"
-            )
+            format!("{file} is on a file system that is read-only for this process; change `lock_file`")
         }
-        _ => format!("{file} cannot be used: {error}"),
+        _ => format!("cannot use {file}: {error}"),
     }
 }
 
@@ -216,7 +218,7 @@ fn boot_id() -> std::io::Result<[u8; 16]> {
     let digits: String = text.chars().filter(char::is_ascii_hexdigit).collect();
     u128::from_str_radix(&digits, 16)
         .map(u128::to_be_bytes)
-        .map_err(|_| std::io::Error::other("it holds no number"))
+        .map_err(|_| std::io::Error::other("invalid boot ID"))
 }
 
 #[cfg(test)]
@@ -256,7 +258,7 @@ mod tests {
         {
             std::fs::write(&path, dear).unwrap();
             let refused = HostLock::take(&path).unwrap_err().to_string();
-            assert!(refused.contains("notes.txt is not a lock file"), "{refused}");
+            assert!(refused.contains("notes.txt is not a frontend lock file"), "{refused}");
             assert_eq!(std::fs::read_to_string(&path).unwrap(), dear);
         }
         // 16 random octets, and how often it was locked.
@@ -271,10 +273,10 @@ mod tests {
     #[test]
     fn a_file_that_cannot_be_made_is_named_with_what_to_do() {
         let error = HostLock::take(Path::new("/proc/no/such/folder/lock")).unwrap_err().to_string();
-        assert!(error.contains("/proc/no/such/folder/lock") && error.contains("no folder"), "{error}");
+        assert!(error.contains("/proc/no/such/folder/lock") && error.contains("does not exist"), "{error}");
         let denied = file_words(Path::new("/run/x"), &ErrorKind::PermissionDenied.into());
         assert!(
-            denied.starts_with("user ") && denied.contains("may not write to /run/x: give it"),
+            denied.starts_with("user ") && denied.contains("cannot write to /run/x; make that user"),
             "{denied}"
         );
     }

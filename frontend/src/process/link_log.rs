@@ -31,10 +31,13 @@ impl LinkLog {
     /// Logs what is due.
     pub(super) fn tell(&mut self, engine: &mut Engine, now: LocalTime, crowded: &[CrowdedLink]) {
         for link in self.due(now, crowded) {
+            // Log reference: A link is at or near its lease limit. Raise `leases_per_link` if the site has
+            // grown. Otherwise, run `leasehold admin leases --link NAME` to check for a host that is forging
+            // DUIDs.
             tracing::warn!(
                 event = "link_crowded",
-                "{} Raise leases_per_link if the site has grown so large; else a host may be making up client \
-                 identifiers: `leasehold admin leases --link {}` shows whose the leases are",
+                "{} Raise leases_per_link if the site has grown. Otherwise, run `leasehold admin leases \
+                 --link {}` to check for a host that is forging DUIDs",
                 link.sentence(),
                 link.link
             );
@@ -43,13 +46,15 @@ impl LinkLog {
         let (notes, left_out) = engine.take_registration_notes();
         let network = engine.network().map(AsRef::as_ref);
         for ClientAtLimit { link, duid, max } in refused {
+            // Log reference: A client was refused a lease because it has reached `leases_per_client`. Make
+            // sure that cloned machines have unique DUIDs, or raise the limit.
             tracing::warn!(
                 event = "client_at_limit",
                 client = %duid,
                 link = link_name(network, link),
-                "a client was refused a lease: it has {max} or more, and one client may have {max} there (leases_per_client). \
-                 Machines that were cloned from one image share this identifier: give each one of its own, or raise \
-                 the limit"
+                "refused a lease: the client has reached the limit of {max} on this link \
+                 (leases_per_client). If cloned machines share this DUID, configure a unique one on each; \
+                 otherwise raise the limit"
             );
         }
         notes.iter().for_each(|note| tell_registration(note, network));
@@ -57,7 +62,7 @@ impl LinkLog {
             tracing::info!(
                 event = "registrations_left_out",
                 left_out,
-                "more registrations of addresses in the last second than are listed here"
+                "some address registrations in the last second were not logged"
             );
         }
     }
@@ -96,20 +101,37 @@ fn tell_registration(note: &RegistrationNote, network: Option<&Network>) {
     let link = link_name(network, note.link);
     match note.outcome {
         RegistrationOutcome::Registered => {
-            tracing::info!(event = "address_registered", %address, link, "a host registered an address of its own")
+            tracing::info!(event = "address_registered", %address, link, "a host registered an address")
         }
+        // Log reference: A host registered an address that was registered to another host. If both use the
+        // address, change it on one of them. The lease history identifies both hosts.
         RegistrationOutcome::TakenOver => tracing::warn!(
             event = "registration_taken_over",
             %address,
             link,
-            "a host registered an address that another host had registered: the registration is its own now. If both \
-             use it, neither can be reached reliably"
+            "a host took over another host's address registration; if both use the address, neither will \
+             be reliably reachable"
         ),
         RegistrationOutcome::Leased => {
-            tracing::warn!(event = "registration_of_leased", %address, link, "a registration was dropped: the address is leased by DHCP");
+            // Log reference: A host tried to register an address that is leased by DHCP. Run `leasehold admin
+            // lease ADDRESS` to identify the client, and look for another host with that address configured
+            // statically.
+            tracing::warn!(
+                event = "registration_of_leased",
+                %address,
+                link,
+                "dropped a registration: the address is leased by DHCP"
+            );
         }
         RegistrationOutcome::OffLink => {
-            tracing::warn!(event = "registration_off_link", %address, link, "a registration was dropped: the address is none of the link");
+            // Log reference: A host tried to register an address outside its link's prefixes. If the prefix
+            // belongs to the link, add it to `prefixes`.
+            tracing::warn!(
+                event = "registration_off_link",
+                %address,
+                link,
+                "dropped a registration: the address is not on this link"
+            );
         }
     }
 }

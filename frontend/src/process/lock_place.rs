@@ -43,15 +43,15 @@ pub(super) fn why_lost(path: &Path, environment: Environment<'_>) -> Option<&'st
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     if folders(environment, RUNTIME_FOLDERS).iter().any(|folder| path.starts_with(folder)) {
         return Some(
-            "it lies in the unit's RuntimeDirectory, which systemd removes at each stop: leave `lock_file` out, name a \
-             file elsewhere, or set RuntimeDirectoryPreserve=restart in the unit",
+            "it is in the unit's RuntimeDirectory, which systemd removes whenever the unit stops; unset or \
+             change `lock_file`, or set RuntimeDirectoryPreserve=restart in the unit",
         );
     }
     let is_unit = environment("INVOCATION_ID").is_some();
     let is_temporary = ["/tmp", "/var/tmp"].iter().any(|folder| path.starts_with(folder));
     (is_unit && is_temporary).then_some(
-        "it lies in a folder for temporary files, which systemd removes at each stop if the unit has PrivateTmp: leave \
-         `lock_file` out, or name a file elsewhere",
+        "it is in a temporary directory, which systemd removes whenever a unit with PrivateTmp stops; \
+         unset or change `lock_file`",
     )
 }
 

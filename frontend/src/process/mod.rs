@@ -172,7 +172,7 @@ impl FrontendProcess {
         }
         tracing::info!(
             event = "frontend_up",
-            "{} is up at {address}, and looks for the store",
+            "{} is up at {address}; connecting to the store",
             config.frontend
         );
         Ok(Running {
@@ -201,7 +201,13 @@ async fn keep_session_running(
         let task = tokio::spawn(keep(config.clone(), inbox.clone(), state.clone()));
         match task.await {
             Err(error) if error.is_panic() => {
-                tracing::error!(event = "session_panicked", %error, "a bug: the session's task panicked; it is started again");
+                // Log reference: The frontend's store session task panicked and is being restarted. Report a
+                // bug and include this log line.
+                tracing::error!(
+                    event = "session_panicked",
+                    %error,
+                    "the session task panicked and is being restarted; this is a bug"
+                );
                 tokio::time::sleep(AFTER_PANIC).await;
             }
             _ => return,
@@ -217,7 +223,9 @@ async fn serve_status(
     match tokio::net::UnixListener::from_std(listener) {
         Ok(listener) => status_socket::serve(listener, published).await,
         Err(error) => {
-            tracing::warn!(event = "status_socket_failed", %error, "nothing is answered on the status socket")
+            // Log reference: The status socket failed, so `leasehold frontend-status` cannot query this
+            // process. Fix the reported error and restart the frontend.
+            tracing::warn!(event = "status_socket_failed", %error, "cannot serve the status socket")
         }
     }
 }
@@ -241,17 +249,18 @@ fn take_lock(config: &FrontendConfig) -> Option<HostLock> {
             Ok(lock) => {
                 let is_new = lock.proof().holding == 1;
                 match lock_place::why_lost(&place, &environment).filter(|_| is_new) {
+                    // Log reference: The lock file was just created, in a directory that systemd may remove.
+                    // This is expected on the first start. If it recurs, set `lock_file` to a path that
+                    // survives restarts.
                     Some(why) => tracing::warn!(
                         event = "lock_file_new",
-                        "the lock file {} is new: no earlier process of this frontend can be proved gone, and its addresses \
-                         stay closed longer after a crash. If it was there before: {why}",
+                        "lock file {} is new and cannot prove that a previous process has terminated, so \
+                         ranges stay closed longer after a crash. The file may not survive restarts: {why}",
                         place.display()
                     ),
-                    None => tracing::info!(
-                        event = "lock_file_held",
-                        "the lock file {} is held: a restart after a crash proves this process gone",
-                        place.display()
-                    ),
+                    None => {
+                        tracing::info!(event = "lock_file_held", "acquired lock file {}", place.display())
+                    }
                 }
                 return Some(lock);
             }
@@ -265,9 +274,11 @@ fn take_lock(config: &FrontendConfig) -> Option<HostLock> {
             }
         }
     }
+    // Log reference: No lock file is usable, so ranges will stay closed longer after a crash. Set `lock_file`
+    // to a path that the frontend can write to.
     tracing::warn!(
         event = "no_lock_file",
-        "no lock file, so after a crash the addresses granted to this frontend stay closed longer: {}",
+        "no lock file is usable, so this frontend's ranges will stay closed longer after a crash: {}",
         problems.join("; ")
     );
     None
@@ -286,7 +297,7 @@ fn tell_of_start(config: &FrontendConfig) {
                     tracing::info!(event = "neighbour_table_small", "{words}");
                 }
             }
-            Err(error) => tracing::debug!(%error, "how many neighbours the kernel keeps is unknown"),
+            Err(error) => tracing::debug!(%error, "cannot read the neighbour table limit"),
         }
     }
 }
@@ -296,15 +307,18 @@ fn tell_of_start(config: &FrontendConfig) {
 fn tell_receive_buffer(socket: &ServerSocket, asked_len: usize) {
     // The kernel reports double the size that it was asked for, because it counts its own overhead.
     match socket.receive_buffer_len() {
+        // Log reference: The receive buffer is smaller than requested. Raise `net.core.rmem_max` and restart
+        // the frontend. On a small site, you can lower `receive_buffer_bytes` instead.
         Ok(given) if given / 2 < asked_len => tracing::warn!(
             event = "receive_buffer_small",
-            "the kernel gives a receive buffer of {} octets, not {asked_len}: when many clients come at once, messages are \
-             lost. Raise the sysctl net.core.rmem_max, or grant CAP_NET_ADMIN",
+            "the kernel limited the receive buffer to {} bytes (requested {asked_len}), so messages can be \
+             lost during bursts. Raise the sysctl net.core.rmem_max, or grant CAP_NET_ADMIN",
             given / 2
         ),
         Ok(_) => {}
         Err(error) => {
-            tracing::warn!(event = "receive_buffer_unknown", %error, "the size of the receive buffer is unknown")
+            // Log reference: The receive buffer size could not be read. Check `net.core.rmem_max` manually.
+            tracing::warn!(event = "receive_buffer_unknown", %error, "cannot read the receive buffer size")
         }
     }
 }

@@ -27,6 +27,8 @@ impl RelayLog {
     /// Logs relays that got no answer.
     pub(super) fn tell(unheard: &[UnheardRelay]) {
         for relay in unheard {
+            // Log reference: Messages from a relay are being ignored because the relay is not allowed or no
+            // link matches them. The log message includes the setting to change.
             tracing::warn!(event = "relay_unanswered", "{}", words(relay, &name_of(relay.interface_index)));
         }
     }
@@ -45,10 +47,14 @@ impl RelayLog {
             return;
         }
         if self.unlisted.len() < TOLD_MAX && self.unlisted.insert((interface_index, relay)) {
+            // Log reference: A relay uses an interface that is not in the node file, and is accepted only
+            // because clients already have leases through it. Add the interface with `relays = true`, or list
+            // the relay under `[server] relays`.
             tracing::warn!(
                 event = "relay_on_unlisted_interface",
-                "relay {relay} speaks by interface {name}, which this frontend's file does not list. It is heard since \
-                 clients have leases through it; a new relay is not heard there. {}",
+                "relay {relay} uses interface {name}, which is not listed in the node file. It is accepted \
+                 because clients already have leases through it, but new relays on this interface will be \
+                 ignored; {}",
                 to_list(&name)
             );
         }
@@ -58,43 +64,43 @@ impl RelayLog {
 /// The interface's name, or its number if it is gone already.
 fn name_of(index: u32) -> String {
     if_indextoname(index)
-        .map_or_else(|_| format!("number {index}"), |name| name.to_string_lossy().into_owned())
+        .map_or_else(|_| format!("index {index}"), |name| name.to_string_lossy().into_owned())
 }
 
 fn to_list(interface: &str) -> String {
-    format!("Add to the frontend's file: [[interface]] with name = \"{interface}\" and relays = true")
+    format!("add an [[interface]] with name = \"{interface}\" and relays = true to the node file")
 }
 
 fn words(relay: &UnheardRelay, interface: &str) -> String {
     let address = relay.relay;
     match relay.why {
         Unheard::Refused(RelayRefusal::ClientsAlone) => format!(
-            "relay {address} gets no answer: it speaks by interface {interface}, which this frontend's file gives to \
-             clients alone (`link` without `relays`). If it is a relay of yours, write `relays = true` there, or let it \
-             speak by an interface of its own; if not, a client plays relay"
+            "ignoring relay {address} on interface {interface}: the node file allows only clients there \
+             (`link` without `relays`). If the relay is yours, set `relays = true` or move it to a separate \
+             interface; otherwise a client is posing as a relay"
         ),
         Unheard::Refused(RelayRefusal::NotListed) => format!(
-            "relay {address} gets no answer: it speaks by interface {interface}, which this frontend's file does not \
-             list. If it is a relay of yours: {}; or name it under [server] relays in the network file",
+            "ignoring relay {address} on interface {interface}: the interface is not listed in the node \
+             file. If the relay is yours, {}, or list the relay under [server] relays in the network file",
             to_list(interface)
         ),
         Unheard::Refused(RelayRefusal::NotNamed) => format!(
-            "relay {address}, by interface {interface}, gets no answer: [server] relays in the network file does not \
-             name it. If it is a relay of yours, add it there"
+            "ignoring relay {address} on interface {interface}: it is not listed under [server] relays in \
+             the network file. If the relay is yours, add it there"
         ),
         Unheard::NoLink { link_address } if link_address.is_unspecified() => format!(
-            "relay {address} gets no answer: it does not say on which link its clients are (link-address ::), and \
-             interface {interface} has no `link` that the network file knows"
+            "ignoring relay {address} on interface {interface}: it does not identify the client's link \
+             (link-address ::), and the interface has no `link` that is defined in the network file"
         ),
         Unheard::NoLink { link_address } if link_address.is_unicast_link_local() => format!(
-            "relay {address}, by interface {interface}, gets no answer: it names the link of its clients by \
-             {link_address}, a link-local address, which may be on any link. Write [[link.select]] under that link in \
-             the network file: relay = \"{address}\" if the relay serves this link alone; else have the relay send an \
-             Interface-Id, and write interface_id"
+            "ignoring relay {address} on interface {interface}: its link-address {link_address} is \
+             link-local and does not identify a link. Add a [[link.select]] to the client's link in the \
+             network file. Use relay = \"{address}\" if the relay serves only that link; otherwise \
+             configure the relay to send an Interface-Id and use interface_id"
         ),
         Unheard::NoLink { link_address } => format!(
-            "relay {address}, by interface {interface}, gets no answer: its clients are on the link of {link_address}, \
-             and no [[link]] of the network file has that address in its `prefixes`. Add the prefix to its link"
+            "ignoring relay {address} on interface {interface}: its link-address {link_address} matches no \
+             [[link]] in the network file. Add the prefix to `prefixes` of the client's link"
         ),
     }
 }
@@ -111,7 +117,7 @@ mod tests {
             (Unheard::Refused(RelayRefusal::ClientsAlone), "`relays = true`"),
             (Unheard::Refused(RelayRefusal::NotListed), "name = \"eth7\" and relays = true"),
             (Unheard::Refused(RelayRefusal::NotNamed), "add it there"),
-            (Unheard::NoLink { link_address }, "link of 2001:db8:9::1"),
+            (Unheard::NoLink { link_address }, "link-address 2001:db8:9::1"),
             (Unheard::NoLink { link_address: Ipv6Addr::UNSPECIFIED }, "link-address ::"),
             (Unheard::NoLink { link_address: "fe80::1".parse().unwrap() }, "[[link.select]]"),
         ] {

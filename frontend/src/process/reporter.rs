@@ -57,116 +57,143 @@ impl Reporter {
                         event = "network_in_use",
                         version,
                         pools,
-                        "the network configuration is in use"
+                        "loaded the network configuration"
                     );
                     if !is_in_relationship(network, me) {
+                        // Log reference: This frontend is not in any relationship and cannot serve clients.
+                        // Add it to a `[[relationship]]` or to `[auto]`, or correct its name.
                         tracing::warn!(
                             event = "in_no_relationship",
-                            "{me} is in no relationship of the network configuration, so it serves nobody: name it in a \
-                             [[relationship]] or under [auto] in the network file, or give this process the name that stands there"
+                            "{me} is not in any relationship and cannot serve clients; add it to a \
+                             [[relationship]] or to [auto] in the network file, or correct `name` in its \
+                             node file"
                         );
                     }
                 }
                 News::Liveness { frontend, live: true } if frontend == me => {
-                    tracing::info!(event = "serving", "{me} serves: the store sends it clients");
+                    tracing::info!(event = "serving", "{me} is serving clients");
                 }
                 News::Liveness { frontend, live: false } if frontend == me => {
                     let status = engine.status(now).leases;
                     tracing::info!(
                         event = "not_serving",
-                        "{me} does not serve now: {}",
+                        "{me} is not serving clients: {}",
                         why_not_serving(engine, &status)
                     );
                 }
                 News::Links { frontend, down, up } => {
                     let network = engine.network().map(AsRef::as_ref);
-                    let who = if frontend == me { "this frontend" } else { "its partner" };
+                    let who = if frontend == me { "this frontend" } else { "the partner" };
                     let relationships = network.map_or(&[][..], |network| &network.relationships);
                     let then = if frontend != me {
-                        "this frontend answers there meanwhile"
+                        "this frontend is taking over those clients"
                     } else if relationships.iter().any(|r| r.partner_of(me).is_some()) {
-                        "its clients there are left to its partner"
+                        "those clients are deferred to the partner"
                     } else {
-                        "it has no partner that could answer there meanwhile"
+                        "there is no partner to take over those clients"
                     };
                     if !down.is_empty() {
+                        // Log reference: This frontend or its partner is not serving some links. Run
+                        // `leasehold admin frontends` for the reason, and check cables, switch ports and
+                        // relays.
                         tracing::warn!(
                             event = "link_down",
-                            "{frontend}, {who}, does not serve on {}: {then}; `leasehold admin frontends` says why",
+                            "{frontend} ({who}) is not serving on {}; {then}. Run `leasehold admin \
+                             frontends` for the reason",
                             link_names(network, down)
                         );
                     }
                     if !up.is_empty() {
                         tracing::info!(
                             event = "link_up",
-                            "{frontend}, {who}, serves again on {}",
+                            "{frontend} ({who}) is serving again on {}",
                             link_names(network, up)
                         );
                     }
                 }
                 News::Liveness { frontend, live: true } => {
                     self.serving.insert(frontend.clone());
-                    tracing::info!(event = "partner_serving", "{frontend}, a partner of {me}, serves");
+                    tracing::info!(event = "partner_serving", "{frontend}, a partner of {me}, is serving");
                 }
                 News::Liveness { frontend, live: false } => {
                     self.takeovers += u64::from(self.serving.remove(frontend));
                     let status = engine.status(now).leases;
                     let then = if status.is_draining {
-                        "nor does this one, which is drained"
+                        "this frontend is drained and is not taking over"
                     } else {
-                        "this one answers for it"
+                        "this frontend is taking over"
                     };
+                    // Log reference: The partner has stopped serving clients. This frontend takes over unless
+                    // it is drained. Restart the partner if the stop was unplanned.
                     tracing::warn!(
                         event = "partner_lost",
-                        "{frontend}, a partner of {me}, does not serve: {then}"
+                        "{frontend}, a partner of {me}, is not serving; {then}"
                     );
                 }
                 News::Loaded => {
                     let leases = engine.status(now).leases.known_leases;
                     tracing::info!(event = "leases_loaded", leases, "all leases are loaded");
                 }
+                // Log reference: Another process is using this frontend's name, so this process only renews
+                // existing leases. Stop one of them, or use a different name and certificate for each.
                 News::Superseded => tracing::warn!(
                     event = "name_taken",
-                    "another process has taken the name {me}. This one gives no new leases and renews \
-                     what it knows, until the other has ended: stop it, or give one of the two another name and certificate"
+                    "another process has taken the name {me}. This process will only renew existing leases \
+                     until the other exits. Stop one of them, or use a different name and certificate for \
+                     each"
                 ),
+                // Log reference: The other process with this frontend's name has stopped, and this process is
+                // resuming service. No action is needed.
                 News::SessionOver if engine.status(now).leases.is_superseded => tracing::warn!(
                     event = "name_back",
-                    "no other process serves under the name {me} any more: this one takes its clients back"
+                    "the other process named {me} has stopped serving; this process is resuming service"
                 ),
+                // Log reference: This frontend was removed from the network configuration. Stop it if that
+                // was intended. Otherwise, roll back the configuration.
                 News::SessionOver if !engine.is_named() => tracing::warn!(
                     event = "not_named_any_more",
-                    "the network configuration does not name {me} any more: it serves nobody until it does"
+                    "{me} was removed from the network configuration and cannot serve clients until it is \
+                     added back"
                 ),
+                // Log reference: The store was unreachable for longer than the autonomy period, or the
+                // frontend was declared down. The frontend loses its ranges and starts a new session
+                // automatically. Raise the pools' `autonomy` to tolerate longer outages.
                 News::SessionOver => tracing::warn!(
                     event = "session_over",
-                    "the store was out of reach for longer than this frontend may go on without it (`autonomy`), or it \
-                     was declared down: its ranges are gone, and it begins anew"
+                    "the session has ended: the store was unreachable for longer than `autonomy`, or this \
+                     frontend was declared down. It has lost its ranges and is starting a new session"
                 ),
+                // Log reference: The machine's clocks did not advance while it was suspended, so no leases
+                // are assigned until the store responds. Check `leasehold admin conflicts`, and do not
+                // suspend frontend machines.
                 News::ClocksStoodStill => tracing::warn!(
                     event = "machine_suspended",
-                    "this machine was suspended, and its clocks did not count that: nothing is leased until the store was \
-                     heard once more"
+                    "this machine was suspended and its clocks did not advance; not assigning leases until \
+                     the store responds again"
                 ),
                 News::ConnectionRefused(refused) => {
-                    tracing::debug!(reason = ?refused.reason, detail = %refused.detail, "the store refused");
+                    tracing::debug!(
+                        reason = ?refused.reason,
+                        detail = %refused.detail,
+                        "the store refused the session"
+                    );
                 }
                 News::Draining { on: true } => tracing::info!(
                     event = "drained",
-                    "{me} is drained: it leases nothing new, and its partners take its clients. `leasehold admin \
-                     frontend undrain {me}` ends it"
+                    "{me} is drained: it assigns no new leases and defers its clients to its partners. Run \
+                     `leasehold admin frontend undrain {me}` to resume"
                 ),
                 News::Draining { on: false } => {
-                    tracing::info!(event = "undrained", "{me} is drained no more, and serves again")
+                    tracing::info!(event = "undrained", "{me} was undrained and is serving again")
                 }
                 News::Reconfigure(order) => tracing::info!(
                     event = "reconfigure_ordered",
                     order = order.number,
-                    "clients that accept Reconfigure are asked to send {}",
+                    "requesting {} from clients that accept Reconfigure",
                     asked_for(order.message.msg_type())
                 ),
                 News::ReconfigureSecret { .. } => {
-                    tracing::debug!("clients that accept Reconfigure can be given keys");
+                    tracing::debug!("received the secret for Reconfigure keys");
                 }
                 News::RangeGranted(pool) => tracing::debug!(%pool, "a range was granted"),
                 News::Relays { .. }
@@ -176,10 +203,14 @@ impl Reporter {
                 | News::Decided { .. }
                 | News::PoolWord(_)
                 | News::Welcomed { after_crash: false } => {}
+                // Log reference: This frontend's previous process crashed or is still running, and its ranges
+                // stay closed until its session has fully expired. Find out why it exited, and make sure that
+                // it is not running elsewhere.
                 News::Welcomed { after_crash: true } => tracing::warn!(
                     event = "predecessor_crashed",
-                    "an earlier process of this frontend did not stop cleanly: it crashed, or it still runs somewhere. \
-                     The addresses granted to it stay closed until it can promise nothing more; its clients keep theirs"
+                    "a previous process of this frontend did not stop cleanly: it crashed or is still \
+                     running elsewhere. Its ranges stay closed until its session has fully expired; \
+                     existing clients keep their leases"
                 ),
             }
         }
@@ -190,10 +221,12 @@ impl Reporter {
         let left_out = engine.counters().options_left_out;
         let version = engine.network().map(|network| network.version);
         if left_out > self.left_out && self.left_out_told != version {
+            // Log reference: The lowest-priority options were omitted to keep responses within the size
+            // limit. Shorten the option values, or raise `answer_octets` under `[server]`.
             tracing::warn!(
                 event = "options_left_out",
-                "answers have no room for all options asked for: the least important ones are left out. Shorten their \
-                 values, or raise `answer_octets` under [server] in the network file"
+                "omitted the lowest-priority options from responses that exceeded the size limit. Shorten \
+                 the option values, or raise `answer_octets` under [server] in the network file"
             );
             self.left_out_told = version;
         }
@@ -204,9 +237,11 @@ impl Reporter {
     pub(super) fn tell_dropped_orders(&mut self, engine: &Engine) {
         let dropped = engine.counters().reconfigure_orders_dropped;
         if std::mem::replace(&mut self.orders_dropped, dropped) < dropped {
+            // Log reference: An `admin reconfigure` request was dropped because too many are pending. Retry
+            // later.
             tracing::warn!(
                 event = "reconfigure_order_dropped",
-                "an order of `admin reconfigure` was dropped, since too many are waiting: give it again later"
+                "dropped an `admin reconfigure` request because too many are pending; retry later"
             );
         }
     }
@@ -220,6 +255,9 @@ impl Reporter {
             && budget.store == StoreReach::InReach
             && budget.has_nothing_granted()
         {
+            // Log reference: New clients cannot be served because the store has granted this frontend no
+            // ranges. Check `leasehold admin pools`. Ranges can be closed temporarily after a crash or a
+            // restore.
             tracing::warn!(event = "nothing_granted", "{}", budget.why_no_new_clients());
             self.unserved_told = Some(budget.as_of);
         }
@@ -239,12 +277,15 @@ impl Reporter {
         let dry = having(|pool| pool.is_dry);
         // A pool that was taken out has no name, and no room.
         for pool in self.dry.difference(&dry).filter_map(|id| network?.pool(*id)) {
-            tracing::info!(event = "pool_has_room", "pool {} has room again", pool.name);
+            tracing::info!(event = "pool_has_room", "pool {} has free capacity again", pool.name);
         }
         self.dry.retain(|pool| dry.contains(pool));
         let news: Vec<PoolId> = dry.difference(&self.dry).copied().take(DRY_TOLD_AT_ONCE).collect();
         for pool in news {
             if let Some(fullness) = engine.fullness(now, pool) {
+                // Log reference: This frontend cannot serve new clients from a pool. The pool is full, or its
+                // free addresses are granted to the partner or closed until earlier leases expire. Check
+                // `leasehold admin pools`, and enlarge the pool or add another if it is full.
                 tracing::warn!(event = "pool_dry", "{}", nothing_left(&name(pool), fullness));
             }
             self.dry.insert(pool);
@@ -254,18 +295,24 @@ impl Reporter {
         // While the store is in reach, autonomy ends only if this frontend is drained or leaves the relationship,
         // which has its own log line.
         for pool in ended.into_iter().filter(|_| !status.is_connected && engine.is_named()) {
+            // Log reference: A pool's autonomy has expired. No new leases are assigned, and renewals are
+            // limited to the lifetime acknowledged by the store. Bring the store back as described in
+            // docs/guides/recovery.md.
             tracing::warn!(
                 event = "autonomy_over",
-                "pool {}: the time is over for which this frontend may go on without the store (`autonomy`). New clients \
-                 get nothing from it, and known ones no more than the store has acknowledged, until the store is back",
+                "pool {}: `autonomy` has expired. Until the store is reachable again, no new leases are \
+                 assigned and renewals are limited to the lifetime acknowledged by the store",
                 name(pool)
             );
         }
         for pool in autonomous.difference(&self.autonomous) {
-            tracing::info!(event = "pool_served", "pool {} is served", name(*pool));
+            tracing::info!(event = "pool_served", "serving pool {}", name(*pool));
         }
         self.autonomous = autonomous;
         for warning in budget.warnings.iter().filter(|warning| !self.warnings.contains(warning)) {
+            // Log reference: An interface's `link` is not defined in the network file, or clients on the
+            // interface can pose as relays. In the first case, correct the link name. In the second, move
+            // relays to a separate interface or list them under `[server] relays`.
             tracing::warn!(event = "interface_misconfigured", "{warning}");
         }
         self.warnings.clone_from(&budget.warnings);
@@ -279,19 +326,19 @@ fn is_in_relationship(network: &Network, frontend: &FrontendId) -> bool {
 /// Why the store leaves this frontend's clients to the partner.
 fn why_not_serving(engine: &Engine, status: &LeasesStatus) -> &'static str {
     match engine.network() {
-        Some(network) if !is_in_relationship(network, engine.frontend()) => "it is in no relationship",
-        _ if status.is_stopping => "it is stopping",
+        Some(network) if !is_in_relationship(network, engine.frontend()) => "it is not in any relationship",
+        _ if status.is_stopping => "it is shutting down",
         _ if status.is_draining => "it is drained",
-        _ if status.is_superseded => "another process of its name began later",
-        _ if !status.is_loaded => "it is still loading the leases",
-        _ => "the store has not heard from it for a moment",
+        _ if status.is_superseded => "a newer process is running under its name",
+        _ if !status.is_loaded => "it is still loading leases",
+        _ => "the store missed its heartbeats",
     }
 }
 
 fn link_names(network: Option<&Network>, links: &[LinkId]) -> String {
     let name = |id: &LinkId| {
         let link = network.and_then(|network| network.link(*id));
-        link.map_or_else(|| format!("a link that is configured no more ({})", id.0), |link| link.name.clone())
+        link.map_or_else(|| format!("removed link {}", id.0), |link| link.name.clone())
     };
     links.iter().map(name).collect::<Vec<_>>().join(", ")
 }
@@ -310,21 +357,21 @@ fn nothing_left(pool: &str, fullness: Fullness) -> String {
     let Fullness { taken, ended, size, ask_in } = fullness;
     if fullness.is_full() && ended > 0 {
         return format!(
-            "pool {pool} has nothing free ({taken} of {size}): {ended} leases have ended, and others get the addresses once \
-             everything promised of them is over. Until then, and until more leases end, new clients get nothing from it"
+            "pool {pool} is exhausted ({taken} of {size}) and cannot serve new clients: {ended} leases \
+             have ended, but cannot be reassigned until every lifetime promised for them has expired"
         );
     }
     if fullness.is_full() {
         return format!(
-            "pool {pool} is full ({taken} of {size}): new clients get nothing from it until a lease ends. Make it larger, \
-             or its leases shorter"
+            "pool {pool} is full ({taken} of {size}) and cannot serve new clients until a lease ends. Make \
+             the pool larger or shorten its lifetimes"
         );
     }
     let ask_in = span_words(u64::try_from(ask_in.as_millis()).unwrap_or(u64::MAX).max(1000));
     format!(
-        "pool {pool} has nothing for this frontend yet ({taken} of {size} are taken): the rest is its partner's, or waits \
-         until what was promised of it is over. The store is asked again in {ask_in}, if a client wants one; `leasehold \
-         admin pools` says how it stands"
+        "pool {pool} has no range available for this frontend yet ({taken} of {size} in use): the rest is \
+         granted to the partner or closed until earlier leases expire. Retrying in {ask_in} if a client \
+         needs a lease; see `leasehold admin pools`"
     )
 }
 
@@ -350,7 +397,7 @@ mod tests {
         let closed = nothing_left("homes", Fullness { ended: 4, ..of(6) });
         assert!(closed.contains("4 leases have ended") && !closed.contains("larger"), "{closed}");
         let waiting = nothing_left("homes", of(2));
-        assert!(waiting.contains("asked again in 5s") && !waiting.contains("full"), "{waiting}");
+        assert!(waiting.contains("Retrying in 5s") && !waiting.contains("full"), "{waiting}");
     }
 
     #[test]

@@ -116,22 +116,28 @@ impl Running {
         let answer = if asked { told.recv_timeout(STOP_WITHIN).ok() } else { None };
         let stopped = match answer {
             Some(StoreKnows::Everything) => {
-                tracing::info!(event = "stopped_cleanly", "stopped cleanly: the store knows everything");
+                tracing::info!(
+                    event = "stopped_cleanly",
+                    "stopped cleanly: all updates were reported to the store"
+                );
                 Stopped::Clean
             }
             Some(StoreKnows::NothingEverBegan) => {
                 tracing::info!(
                     event = "stopped_unused",
-                    "stopped: the store was never reached, and nobody was given a lease"
+                    "stopped: the store was never reached and no leases were assigned"
                 );
                 Stopped::Clean
             }
             None => {
+                // Log reference: The store did not confirm the frontend's shutdown, which therefore counts as
+                // a crash. Start the frontend again while the store is reachable.
                 tracing::warn!(
                     event = "stopped_unconfirmed",
-                    "stopped, and the store did not confirm it within {} s. As after a crash, its partner renews the leases \
-                     that the store knows, and addresses that were granted to this frontend stay closed for a while; start \
-                     it again while the store is in reach to shorten that",
+                    "stopped, but the store did not confirm the shutdown within {} s. This counts as a \
+                     crash: the partner renews the leases that were reported, and this frontend's ranges \
+                     stay closed temporarily. To free them sooner, start this frontend again while the \
+                     store is reachable",
                     STOP_WITHIN.as_secs()
                 );
                 Stopped::Unacknowledged

@@ -48,15 +48,27 @@ impl SendLog {
             let told = self.failed.entry((failure.errno as i32, failure.from_chosen_address)).or_default();
             if let Some(lost) = told.news(now, failure.count) {
                 let error = std::io::Error::from(failure.errno);
-                tracing::warn!(event = "send_failed", lost, %error, "answers could not be sent: {}", remedy(failure));
+                // Log reference: The kernel could not send responses, usually because of a missing route, a
+                // firewall rule, a full neighbour table or a removed address. The message includes the cause
+                // and the fix.
+                tracing::warn!(
+                    event = "send_failed",
+                    lost,
+                    %error,
+                    "failed to send responses: {}",
+                    remedy(failure)
+                );
             }
         }
         if let Some(lost) = self.blocked.news(now, counts.replies_blocked) {
+            // Log reference: The send buffer is full of responses to unreachable neighbours. Raise
+            // `net.core.wmem_max`, and check for a host that is spoofing addresses.
             tracing::warn!(
                 event = "send_buffer_full",
                 lost,
-                "answers could not be sent: the send buffer is full, of answers to hosts that the kernel cannot find on \
-                 their link. Raise the sysctl net.core.wmem_max, or grant CAP_NET_ADMIN; a host may be inventing addresses"
+                "failed to send responses: the send buffer is full of packets for unreachable neighbours. \
+                 Raise the sysctl net.core.wmem_max or grant CAP_NET_ADMIN, and check for a host that is \
+                 spoofing addresses"
             );
         }
     }
@@ -67,26 +79,29 @@ fn remedy(failure: &SendFailures) -> String {
         // The kernel returns EINVAL in two cases: no room for another neighbour, or a source address that the machine
         // does not have.
         Errno::EINVAL | Errno::ENOBUFS if !failure.from_chosen_address => {
-            format!("the kernel has no room for more neighbours. {}", sentence(neighbours::REMEDY))
+            format!("the kernel's neighbour table is full. {}", sentence(neighbours::REMEDY))
         }
         Errno::EINVAL | Errno::EADDRNOTAVAIL => {
-            "this machine has no more the address to which the relay sends. Give it back, or tell the relay another".to_owned()
+            "the address that the relay sends to was removed from this machine. Restore it, or reconfigure \
+             the relay"
+                .to_owned()
         }
         Errno::ENETUNREACH | Errno::EHOSTUNREACH => {
-            "there is no route to the relay or client. Look at `ip -6 route`: an interface with clients needs one to each prefix \
-             of its link"
+            "no route to the relay or client. Check `ip -6 route`: a client-facing interface needs a route \
+             to each prefix of its link"
                 .to_owned()
         }
         Errno::EMSGSIZE => {
-            "they are longer than the path allows. Lower `answer_octets` under [server] in the network file".to_owned()
+            "they exceed the path MTU. Lower `answer_octets` under [server] in the network file".to_owned()
         }
         Errno::EPERM | Errno::EACCES => {
-            "a packet filter of this machine forbids it. Let UDP leave from port 547 (`nft list ruleset`)".to_owned()
+            "blocked by the local firewall. Allow outgoing UDP from port 547 (see `nft list ruleset`)"
+                .to_owned()
         }
         Errno::ENETDOWN | Errno::ENODEV | Errno::ENXIO => {
-            "the interface by which they were to leave is down or gone".to_owned()
+            "the outgoing interface is down or was removed".to_owned()
         }
-        _ => "clients ask again".to_owned(),
+        _ => "clients will retransmit".to_owned(),
     }
 }
 
@@ -117,6 +132,6 @@ mod tests {
             let words = remedy(&failure(errno, false));
             assert!(words.contains("gc_thresh3") && words.contains(". Raise"), "{words}");
         }
-        assert!(remedy(&failure(Errno::EINVAL, true)).contains("this machine has no more the address"));
+        assert!(remedy(&failure(Errno::EINVAL, true)).contains("was removed from this machine"));
     }
 }

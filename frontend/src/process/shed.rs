@@ -25,12 +25,16 @@ impl ShedTeller {
         engine.shed(Discard::WaitedTooLong, stale + since(|counts| counts.datagrams_too_old));
         engine.shed(Discard::Superseded, since(|counts| counts.datagrams_superseded));
         if overload + stale + by_kernel > 0 {
+            // Log reference: The frontend dropped messages in the last second, starting with those from new
+            // clients. This is expected when a whole network comes back online, and clients retransmit. Add
+            // frontends if it persists.
             tracing::warn!(
                 event = "overloaded",
                 overload,
                 waited_too_long = stale,
                 by_kernel,
-                "overloaded: messages were given up in the last second, new clients' first; clients send them again"
+                "overloaded: dropped messages in the last second, starting with new clients; clients will \
+                 retransmit"
             );
         }
         self.told = *counts;

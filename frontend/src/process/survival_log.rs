@@ -19,6 +19,9 @@ impl SurvivalLog {
         for notice in self.notices.look(budget) {
             match notice {
                 Notice::Lost | Notice::StillLost => {
+                    // Log reference: The store is unreachable; the message repeats every minute and shows how
+                    // long the frontend can keep serving. **Do not restart the frontend.** Bring the store
+                    // back as described in docs/guides/recovery.md.
                     tracing::warn!(
                         event = "store_out_of_reach",
                         pools = budget.pool_words(),
@@ -28,24 +31,33 @@ impl SurvivalLog {
                 }
                 Notice::AutonomyBelow { pool, percent, left } => {
                     let left = words(left);
+                    // Log reference: The store is unreachable and a pool has less than 50, 20 or 5 % of its
+                    // autonomy left. Bring the store back within the time shown.
                     tracing::warn!(
                         event = "autonomy_low",
-                        "without the store: pool {pool} can be leased from for {left} more, less than {percent} % of its \
-                         `autonomy`. Bring the store back"
+                        "store unreachable: pool {pool} has {left} of `autonomy` left (less than {percent} \
+                         %). Bring the store back before it expires"
                     );
                 }
+                // Log reference: The store is unreachable and this frontend has exhausted its reserve in a
+                // pool, so it cannot serve new clients from that pool. Bring the store back. Raise `reserve`
+                // to prepare for future outages.
                 Notice::FreeBelow { pool, percent: 0, .. } => tracing::warn!(
                     event = "reserve_empty",
-                    "without the store: nothing of pool {pool} is left to this frontend, so new clients get nothing from it"
+                    "store unreachable: this frontend's reserve in pool {pool} is exhausted; new clients \
+                     cannot be served from this pool"
                 ),
+                // Log reference: The store is unreachable and less than 25 or 5 % of this frontend's
+                // addresses or prefixes in a pool are free. Bring the store back. Raise `reserve` to prepare
+                // for future outages.
                 Notice::FreeBelow { pool, percent, free } => tracing::warn!(
                     event = "reserve_low",
-                    "without the store: {free} of pool {pool} are left to this frontend for new clients, less than \
-                     {percent} % of what it was granted"
+                    "store unreachable: this frontend's reserve in pool {pool} is down to {free} (less \
+                     than {percent} % of its ranges)"
                 ),
                 Notice::Back { lasted } => {
                     let lasted = words(lasted);
-                    tracing::info!(event = "store_in_reach", lasted, "the store is in reach again");
+                    tracing::info!(event = "store_in_reach", lasted, "the store is reachable again");
                 }
             }
         }

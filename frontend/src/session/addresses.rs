@@ -30,10 +30,12 @@ pub(super) async fn look(config: &SessionConfig, mut state: watch::Receiver<Sess
         }
         if let Err(end) = open(config, store).await {
             let words = format!(
-                "store address {store} in this frontend's file does not answer, though others do: {}. Is it written right, and \
-                 does that node run?",
+                "store address {store} in the node file is unreachable, although others respond: {}. Check \
+                 that the address is correct and the node is running",
                 reason_words(&end)
             );
+            // Log reference: One address in the `store` list is unreachable, although others respond. Correct
+            // the address or start that node.
             tracing::warn!(event = "store_address_silent", "{words}");
             told.push(words);
         }

@@ -41,10 +41,10 @@ pub struct Line {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum LineError {
     /// The store does not keep up: drop the line, and send again on the next one.
-    #[error("{LINE_MESSAGES_MAX} messages already wait for the store")]
+    #[error("{LINE_MESSAGES_MAX} messages are already queued for the store")]
     Full,
     /// The connection is gone: [`FromSession::Disconnected`] is on its way.
-    #[error("the connection to the store is gone")]
+    #[error("the connection to the store was lost")]
     Broken,
 }
 
@@ -86,7 +86,7 @@ pub struct Inbox {
 
 /// The packet thread is gone, so no session is needed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the packet thread has ended")]
+#[error("the packet thread has exited")]
 pub(super) struct PacketThreadGone;
 
 /// Makes an inbox: the task's end, and the packet thread's end. The waker must be that thread's.

@@ -58,21 +58,21 @@ const _: () = assert!(WINDOW_LEN >= LONG_AND_FAST, "a load over a long way would
 pub(super) enum End {
     #[error("{0}")]
     Unreachable(String),
-    #[error("it did not answer within {} ms", .0.as_millis())]
+    #[error("no response within {} ms", .0.as_millis())]
     NoAnswer(Duration),
-    #[error("it fell silent for {} ms", SILENCE_MAX.as_millis())]
+    #[error("nothing received for {} ms", SILENCE_MAX.as_millis())]
     Silent,
-    #[error("it has committed nothing for {} s, though there was something to commit", COMMIT_TIMEOUT.as_secs())]
+    #[error("the node has not committed pending updates for {} s", COMMIT_TIMEOUT.as_secs())]
     CommitsNothing,
-    #[error("it ended the session's stream")]
+    #[error("the node closed the session stream")]
     Closed,
-    #[error("the connection broke: {0}")]
+    #[error("connection error: {0}")]
     Broken(String),
-    #[error("it sent what cannot be understood ({0}); do both run versions that fit?")]
+    #[error("invalid message from the node ({0}); check that the versions are compatible")]
     Garbage(#[from] ConvertError),
-    #[error("it refused: {}", refusal_words(.0))]
+    #[error("session refused: {}", refusal_words(.0))]
     Refused(Refused),
-    #[error("this frontend hung up, to connect anew")]
+    #[error("this frontend closed the connection to reconnect")]
     HungUp,
     #[error(transparent)]
     PacketThreadGone(#[from] PacketThreadGone),
@@ -222,7 +222,7 @@ async fn exchange(
                 tracing::info!(
                     event = "store_connected",
                     "connected to the store at {store}{}",
-                    if resumed { ", and goes on where it was" } else { "" }
+                    if resumed { "; session resumed" } else { "" }
                 );
                 state.send_replace(SessionState::Connected { address: store.to_owned(), epoch });
             }
@@ -293,11 +293,11 @@ fn in_words(status: &Status) -> String {
 /// Why a store node refuses a session, in its own words or in ours.
 fn refusal_words(refused: &Refused) -> String {
     match (refused.detail.as_str(), refused.reason) {
-        ("", RefusalReason::NotLeader) => "another node leads the store, or none does now".to_owned(),
-        ("", RefusalReason::Superseded) => "another process of this frontend's name began later".to_owned(),
-        ("", RefusalReason::UnknownSession) => "it does not know this process any more".to_owned(),
-        ("", RefusalReason::Protocol) => "do both run versions that fit?".to_owned(),
-        ("", RefusalReason::Forbidden) => "this frontend's certificate does not allow it".to_owned(),
+        ("", RefusalReason::NotLeader) => "the node is not the leader".to_owned(),
+        ("", RefusalReason::Superseded) => "a newer process is running under this frontend's name".to_owned(),
+        ("", RefusalReason::UnknownSession) => "unknown session".to_owned(),
+        ("", RefusalReason::Protocol) => "protocol error; check that the versions are compatible".to_owned(),
+        ("", RefusalReason::Forbidden) => "this frontend's certificate is not authorised".to_owned(),
         (detail, _) => detail.to_owned(),
     }
 }

@@ -98,9 +98,12 @@ impl Complaints {
     fn note(&mut self, store: &str, talked: &ConnectionResult) {
         let reason = reason_words(&talked.end);
         if talked.served.is_some() {
+            // Log reference: The connection to a store node was lost. The frontend continues to serve clients
+            // while it reconnects. This is expected after a store node restart or a leader change.
             tracing::warn!(
                 event = "store_connection_lost",
-                "lost the connection to the store at {store}: {reason}. This frontend serves on, and looks for another node"
+                "lost the connection to the store at {store}: {reason}. Continuing to serve clients while \
+                 reconnecting"
             );
             *self = Self {
                 since: Some(Instant::now()),
@@ -108,7 +111,7 @@ impl Complaints {
                 problems: BTreeMap::new(),
             };
         } else {
-            tracing::debug!("store node {store} did not take the session: {reason}");
+            tracing::debug!("cannot open a session with store node {store}: {reason}");
             self.since.get_or_insert_with(Instant::now);
         }
         if self.problems.len() < PROBLEMS_MAX || self.problems.contains_key(store) {
@@ -124,9 +127,12 @@ impl Complaints {
         }
         self.told_at = Some(Instant::now());
         let searching_ms = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
+        // Log reference: The frontend cannot open a session with any store node; the message lists the error
+        // for each. Check addresses, firewalls and certificates, and that the store has quorum.
         tracing::warn!(
             event = "no_store_node",
-            "no store node can be used, for {} now: {}. This frontend goes on trying, and serves as far as it may",
+            "no store node has been available for {}: {}. Retrying, and serving clients as far as autonomy \
+             and reserve allow",
             span_words(searching_ms),
             self.words()
         );

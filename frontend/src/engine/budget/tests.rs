@@ -59,14 +59,14 @@ fn fo_904_the_sentence_says_who_is_served_for_how_long_and_where_room_runs_out_f
     budget.untold_leases = 7;
     assert_eq!(
         budget.sentence(),
-        "The store has been out of reach for 12m. New clients are served from 2 of 2 pools, for 4h at least; homes \
-         has the least room, 30 free, enough for 5m at the pace of late. Known leases of homes are extended for 4h more; then \
-         they get what is left of the time that the store has acknowledged, for 1d 6h at the longest. The store has \
-         still to be told of 7 leases."
+        "The store has been unreachable for 12m. New clients can be served from 2 of 2 pools for at least \
+         4h; homes has the lowest reserve, 30 free (enough for 5m at the current rate). Existing leases in \
+         homes can be extended for another 4h; after that, renewals are limited to the remaining lifetime \
+         acknowledged by the store (at most 1d 6h). 7 leases have not been reported to the store yet."
     );
     assert_eq!(
         budget.pool_words(),
-        "homes: 30 new addresses, autonomy for 4h; lan: 90 new addresses, autonomy for 23h"
+        "homes: 30 addresses available, autonomy for 4h; lan: 90 addresses available, autonomy for 23h"
     );
 }
 
@@ -75,8 +75,8 @@ fn fo_904_with_the_store_in_reach_it_says_what_would_be_without() {
     let budget = budget(1000, None, vec![pool(1, "lan", 100, Duration::MAX)]);
     assert_eq!(
         budget.sentence(),
-        "The store is in reach. New clients could be served without it from 1 of 1 pool, for ever; lan has the least \
-         room, 100 free."
+        "The store is reachable. New clients could be served without the store from 1 of 1 pool for an \
+         unlimited time; lan has the lowest reserve, 100 free."
     );
     assert_eq!(budget.out_of_reach_for(), None);
 }
@@ -86,14 +86,14 @@ fn fo_911_past_autonomy_it_says_what_known_leases_still_get_and_why_nobody_else_
     let mut budget = budget(100_000, Some(10_000), vec![pool(1, "lan", 90, Duration::ZERO)]);
     assert_eq!(
         budget.sentence(),
-        "The store has been out of reach for 1d 1h. No new client is served: the time is over for which this frontend \
-         may go on without the store (`autonomy`). Known leases are not extended any more: they get what is left of the \
-         time that the store has acknowledged, for 1d 6h at the longest."
+        "The store has been unreachable for 1d 1h. New clients cannot be served: this frontend's \
+         `autonomy` has expired. Existing leases cannot be extended: renewals are limited to the remaining \
+         lifetime acknowledged by the store (at most 1d 6h)."
     );
     budget.is_superseded = true;
-    assert!(budget.sentence().contains("another process runs"), "{}", budget.sentence());
+    assert!(budget.sentence().contains("a newer process is running"), "{}", budget.sentence());
     budget.pools[0].known = Some(LeaseTotals { active: 3, acknowledged_left: Duration::ZERO });
-    assert!(budget.sentence().contains("nothing is left of"), "{}", budget.sentence());
+    assert!(budget.sentence().contains("have run out"), "{}", budget.sentence());
 }
 
 #[test]
@@ -101,8 +101,11 @@ fn a_drained_frontend_is_said_to_be_drained_and_what_ends_it() {
     let mut budget = budget(10, None, vec![pool(1, "lan", 0, HOUR)]);
     budget.is_draining = true;
     let words = budget.sentence();
-    assert!(words.contains("fe-a is drained; `leasehold admin frontend undrain fe-a` ends it."), "{words}");
-    assert!(!words.contains("is free"), "{words}");
+    assert!(
+        words.contains("fe-a is drained; run `leasehold admin frontend undrain fe-a` to resume."),
+        "{words}"
+    );
+    assert!(!words.contains("exhausted"), "{words}");
 }
 
 #[test]
@@ -111,12 +114,14 @@ fn fo_904_a_frontend_that_never_had_a_store_says_so() {
     budget.store = StoreReach::OutOfReach { since: at(10), was_reached: false };
     assert_eq!(
         budget.sentence(),
-        "The store has not been reached since this frontend began, 1m ago. No pool is known, so no client is served."
+        "The store has not been reached since this frontend started 1m ago. This frontend has no pools and \
+         cannot serve clients."
     );
-    budget.store_problem = Some("s1:7547: it refused: fe-a is not named".to_owned());
+    budget.store_problem = Some("s1:7547: session refused: fe-a is not named".to_owned());
     assert!(
         budget.sentence().starts_with(
-            "The store has not taken this frontend since it began, 1m ago: s1:7547: it refused: fe-a is not named. No pool"
+            "This frontend has had no store session since it started 1m ago: s1:7547: session refused: fe-a \
+             is not named. This frontend has no pools"
         ),
         "{}",
         budget.sentence()
@@ -127,7 +132,7 @@ fn fo_904_a_frontend_that_never_had_a_store_says_so() {
 fn fo_904_many_pools_do_not_make_a_long_line() {
     let pools = (0..1000).map(|n| pool(n, "p", 50, HOUR)).collect();
     let words = budget(10, Some(1), pools).pool_words();
-    assert!(words.ends_with("; 984 more") && words.matches("new addresses").count() == 16, "{words}");
+    assert!(words.ends_with("; 984 more") && words.matches("addresses available").count() == 16, "{words}");
 }
 
 #[test]

@@ -12,11 +12,11 @@ const POOLS_TOLD_MAX: usize = 16;
 /// At most this many crowded links are named in [`SurvivalBudget::sentence`].
 const LINKS_TOLD_MAX: usize = 4;
 
-/// A span of time as text; `for ever` if it never ends.
+/// A span of time as text; `an unlimited time` if it never ends.
 fn words(span: Duration) -> String {
     match u64::try_from(span.as_millis()) {
         Ok(ms) if span != Duration::MAX => span_words(ms),
-        _ => "ever".to_owned(),
+        _ => "an unlimited time".to_owned(),
     }
 }
 
@@ -27,27 +27,27 @@ impl SurvivalBudget {
         let why = self.store_problem.as_ref().map_or_else(String::new, |problem| format!(": {problem}"));
         let mut parts = vec![match (self.store, self.out_of_reach_for()) {
             (StoreReach::OutOfReach { was_reached: true, .. }, Some(span)) => {
-                format!("The store has been out of reach for {}{why}.", words(span))
+                format!("The store has been unreachable for {}{why}.", words(span))
             }
             // A node may have answered and refused the session, so do not say that none answers.
             (StoreReach::OutOfReach { .. }, Some(span)) if self.store_problem.is_some() => {
-                format!("The store has not taken this frontend since it began, {} ago{why}.", words(span))
+                format!("This frontend has had no store session since it started {} ago{why}.", words(span))
             }
             (StoreReach::OutOfReach { .. }, Some(span)) => {
-                format!("The store has not been reached since this frontend began, {} ago.", words(span))
+                format!("The store has not been reached since this frontend started {} ago.", words(span))
             }
-            _ => "The store is in reach.".to_owned(),
+            _ => "The store is reachable.".to_owned(),
         }];
         if self.pools.is_empty() {
-            parts.push("No pool is known, so no client is served.".to_owned());
+            parts.push("This frontend has no pools and cannot serve clients.".to_owned());
             return parts.join(" ");
         }
         parts.push(self.new_clients());
         parts.extend(self.known_clients());
         match self.untold_leases {
             0 => {}
-            1 => parts.push("The store has still to be told of 1 lease.".to_owned()),
-            n => parts.push(format!("The store has still to be told of {n} leases.")),
+            1 => parts.push("1 lease has not been reported to the store yet.".to_owned()),
+            n => parts.push(format!("{n} leases have not been reported to the store yet.")),
         }
         parts.extend(self.crowded.iter().take(LINKS_TOLD_MAX).map(|link| link.sentence()));
         parts.join(" ")
@@ -61,17 +61,17 @@ impl SurvivalBudget {
         let (Some(shortest), Some(least)) = (shortest, least) else { return self.why_no_new_clients() };
         let (k, n) = (serving.len(), self.pools.len());
         let noun = if n == 1 { "pool" } else { "pools" };
-        let verb = if self.out_of_reach_for().is_some() { "are" } else { "could be" };
-        let without = if self.out_of_reach_for().is_some() { "" } else { " without it" };
-        let at_least = if k > 1 && shortest != Duration::MAX { " at least" } else { "" };
+        let verb = if self.out_of_reach_for().is_some() { "can be" } else { "could be" };
+        let without = if self.out_of_reach_for().is_some() { "" } else { " without the store" };
+        let at_least = if k > 1 && shortest != Duration::MAX { "at least " } else { "" };
         let span = words(shortest);
         let lasts = match least.pace.lasts(least.new_leases) {
-            Some(span) => format!(", enough for {} at the pace of late", words(span)),
+            Some(span) => format!(" (enough for {} at the current rate)", words(span)),
             None => String::new(),
         };
         format!(
-            "New clients {verb} served{without} from {k} of {n} {noun}, for {span}{at_least}; {} has the least room, \
-             {} free{lasts}.",
+            "New clients {verb} served{without} from {k} of {n} {noun} for {at_least}{span}; {} has the \
+             lowest reserve, {} free{lasts}.",
             least.name, least.new_leases
         )
     }
@@ -86,28 +86,28 @@ impl SurvivalBudget {
     #[must_use]
     pub fn why_no_new_clients(&self) -> String {
         let why = if self.is_stopping {
-            "this frontend is stopping"
+            "this frontend is shutting down"
         } else if self.is_superseded {
-            "another process runs under this frontend's name, and began later"
+            "a newer process is running under this frontend's name"
         } else if self.is_draining {
             let name = &self.frontend;
             return format!(
-                "No new client is served: {name} is drained; `leasehold admin frontend undrain {name}` ends it."
+                "New clients cannot be served: {name} is drained; run `leasehold admin frontend undrain \
+                 {name}` to resume."
             );
         } else if self.pools.iter().all(|pool| pool.autonomy_left.is_zero()) {
             match self.store {
-                StoreReach::OutOfReach { was_reached: true, .. } => {
-                    "the time is over for which this frontend may go on without the store (`autonomy`)"
-                }
-                _ => "the store has not let this frontend lease yet",
+                StoreReach::OutOfReach { was_reached: true, .. } => "this frontend's `autonomy` has expired",
+                _ => "the store has not authorised this frontend to assign leases yet",
             }
         } else if self.has_nothing_granted() {
-            "the store has granted nothing to this frontend: the pools are full (`leasehold admin pools`), or the cluster was \
-             founded anew and waits until all old promises are over (`leasehold admin status`)"
+            "the store has granted no ranges to this frontend. Either the pools are full (see `leasehold \
+             admin pools`), or the cluster was restored and is waiting for old leases to expire (see \
+             `leasehold admin status`)"
         } else {
-            "nothing is free in the parts of the pools that the store has granted to this frontend"
+            "the ranges granted to this frontend are exhausted"
         };
-        format!("No new client is served: {why}.")
+        format!("New clients cannot be served: {why}.")
     }
 
     fn known_clients(&self) -> Option<String> {
@@ -117,20 +117,24 @@ impl SurvivalBudget {
         let holding = || self.pools.iter().filter(|pool| pool.known.is_some_and(|known| known.active > 0));
         let first = holding().min_by_key(|pool| pool.autonomy_left)?;
         let is_alike = holding().all(|pool| pool.autonomy_left == first.autonomy_left);
-        let leases =
-            if is_alike { "Known leases".to_owned() } else { format!("Known leases of {}", first.name) };
+        let leases = if is_alike {
+            "Existing leases".to_owned()
+        } else {
+            format!("Existing leases in {}", first.name)
+        };
         let left = holding().filter_map(|pool| pool.known).map(|known| known.acknowledged_left).max()?;
         let rest = match left {
-            Duration::ZERO => "nothing is left of the time that the store has acknowledged".to_owned(),
+            Duration::ZERO => "the lifetimes acknowledged by the store have run out".to_owned(),
+            Duration::MAX => "renewals are limited to the lifetime acknowledged by the store".to_owned(),
             left => format!(
-                "they get what is left of the time that the store has acknowledged, for {} at the longest",
+                "renewals are limited to the remaining lifetime acknowledged by the store (at most {})",
                 words(left)
             ),
         };
         Some(match first.autonomy_left {
-            Duration::ZERO => format!("{leases} are not extended any more: {rest}."),
-            Duration::MAX => "Known leases are extended for ever.".to_owned(),
-            span => format!("{leases} are extended for {} more; then {rest}.", words(span)),
+            Duration::ZERO => format!("{leases} cannot be extended: {rest}."),
+            Duration::MAX => "Existing leases can be extended indefinitely.".to_owned(),
+            span => format!("{leases} can be extended for another {}; after that, {rest}.", words(span)),
         })
     }
 
@@ -152,8 +156,11 @@ impl CrowdedLink {
     #[must_use]
     pub fn sentence(&self) -> String {
         let Self { link, leases, max } = self;
-        let rest =
-            if self.is_full() { "new clients get none there" } else { "past that new clients get none" };
+        let rest = if self.is_full() {
+            "new clients are being refused"
+        } else {
+            "new clients will be refused at the limit"
+        };
         format!("Link {link} has {leases} of at most {max} leases (leases_per_link): {rest}.")
     }
 }
@@ -164,6 +171,11 @@ impl PoolBudget {
             IaKind::Na => "addresses",
             IaKind::Pd => "prefixes",
         };
-        format!("{}: {} new {what}, autonomy for {}", self.name, self.new_leases, words(self.autonomy_left))
+        format!(
+            "{}: {} {what} available, autonomy for {}",
+            self.name,
+            self.new_leases,
+            words(self.autonomy_left)
+        )
     }
 }

@@ -245,7 +245,10 @@ impl<S: ReplySink> Desk<'_, S> {
                 Ok(plan) if served(&plan) > most => {
                     let name = &other.relationship().name;
                     self.trace.note(|| {
-                        format!("{} has too little for it, {name} has more", at.relationship().name)
+                        format!(
+                            "relationship {} cannot serve every IA; {name} can serve more",
+                            at.relationship().name
+                        )
                     });
                     self.trace.tell(|event| traced::server(event, other.relationship()));
                     most = served(&plan);

@@ -136,7 +136,7 @@ impl<S: ReplySink> Desk<'_, S> {
                     Answer::Park if is_left => return Ok(None),
                     Answer::Park => {
                         let bucket = turn.bucket;
-                        self.trace.note(|| format!("bucket {bucket}: the partner goes first, and serves"));
+                        self.trace.note(|| format!("bucket {bucket}: the partner is preferred and is up"));
                         return self.leave_to_partner(&claimed, packet, message).map(|()| None);
                     }
                 }

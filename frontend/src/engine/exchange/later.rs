@@ -158,10 +158,10 @@ impl<S: ReplySink> Desk<'_, S> {
         self.counters.answer(terms.message_type, terms.cause);
         let why = if is_committed {
             self.counters.held_committed += 1;
-            ("committed", "the store has committed what it promises")
+            ("committed", "the store committed the leases")
         } else {
             self.counters.held_waited_out += 1;
-            ("waited-out", "the commit took too long to be waited for")
+            ("waited-out", "timed out waiting for the commit")
         };
         self.trace.fate(self.now, terms.traced.as_deref(), Ok(why));
     }

@@ -28,7 +28,7 @@ const STRUCTURE: [u16; 6] =
 
 /// The octets that the tests of all classes may take in an event. Why 16 KiB: a second's events fit into one message.
 const TESTS_LEN_MAX: usize = 16 << 10;
-const MORE_TESTS: &str = "later classes are not shown";
+const MORE_TESTS: &str = "further classes are not shown";
 /// At most this many of a client's classes are named in an event.
 const CLASSES_MAX: usize = 128;
 /// How many tests of an expression are shown, and in how many characters. The last ones decide.
@@ -68,7 +68,7 @@ pub(super) fn link(event: &mut TraceEvent, link: &Link, by: LinkBy) {
 /// Notes which host the client is.
 pub(super) fn host(event: &mut TraceEvent, name: &str) {
     name.clone_into(&mut event.host);
-    add_note(event, format!("the client is host `{name}`"));
+    add_note(event, format!("the client matches host reservation `{name}`"));
 }
 
 /// Notes the classes to which the client belongs.
@@ -101,15 +101,15 @@ pub(super) fn class(
         parts.splice(..left_out, [format!("{left_out} tests")]);
     }
     let why = match failed {
-        _ if is_named => "its host names the class".to_owned(),
+        _ if is_named => "its host reservation lists the class".to_owned(),
         Some(test) => {
             format!(
-                "its {} is none of the values",
+                "its {} matches none of the values",
                 test.field.as_str_name().replace("CLIENT_FIELD_", "").to_lowercase()
             )
         }
         None if !class.has_test() => "the class has no test".to_owned(),
-        None if parts.is_empty() => "it has a value of each key".to_owned(),
+        None if parts.is_empty() => "all keys match".to_owned(),
         None => parts.join("; ").chars().take(TEST_CHARS_MAX).collect(),
     };
     event.tests.push(format!("{}: {}, {why}", class.name, if is_member { "yes" } else { "no" }));
@@ -124,20 +124,21 @@ pub(super) fn server(event: &mut TraceEvent, relationship: &Relationship) {
 pub(super) fn waits(event: &mut TraceEvent, waiting: &Waiting) {
     let (reason, text) = match waiting {
         Waiting::Partner { partner, .. } => {
-            ("partner", format!("left to {partner}; a copy is kept for two seconds"))
+            ("partner", format!("deferred to {partner}; held for two seconds"))
         }
         Waiting::LookUp(_) => {
-            ("look-up", "the load runs: the store is asked what it knows of this client".to_owned())
+            ("look-up", "leases are still loading; looking up this client in the store".to_owned())
         }
-        Waiting::Decision(_) => ("decision", "it claims a lease of which there is no record".to_owned()),
-        Waiting::Sign { partner, .. } => (
-            "sign",
-            format!("it came again: perhaps {partner} has answered, which the store is about to say"),
-        ),
+        Waiting::Decision(_) => ("decision", "the client claims an unknown lease".to_owned()),
+        Waiting::Sign { partner, .. } => {
+            ("sign", format!("retransmission; waiting for a binding update in case {partner} has responded"))
+        }
         Waiting::CatchUp { .. } => {
-            ("catch-up", "this frontend was away: it first reads what happened meanwhile".to_owned())
+            ("catch-up", "this frontend has reconnected and is catching up on missed updates".to_owned())
         }
-        Waiting::Range { .. } => ("range", "the store was asked for more addresses or prefixes".to_owned()),
+        Waiting::Range { .. } => {
+            ("range", "waiting for the store to grant more addresses or prefixes".to_owned())
+        }
     };
     (event.reason, event.text) = (reason.to_owned(), text);
 }
@@ -188,31 +189,35 @@ pub(super) fn answer(
             MessageKind::Renew | MessageKind::Rebind | MessageKind::Request
                 if *state == LeaseState::Active && now == LeaseState::Released =>
             {
-                "the client does not use it: "
+                "not used by the client: "
             }
             _ => "",
         };
-        add_note(event, format!("{rule}{prefix} was {}, is {}", state.name(), now.name()));
+        add_note(event, format!("{rule}{prefix} changed from {} to {}", state.name(), now.name()));
     }
     for line in plan.ias.iter().flat_map(|ia| &ia.lines).filter(|line| line.extended) {
         if plan.message_type == msg::REPLY
             && let Owner::Partner(owner) = leases.owner_of(line.prefix)
         {
-            add_note(event, format!("{} is of a range of {owner}, and is extended for it", line.prefix));
+            add_note(
+                event,
+                format!("{} was extended on behalf of {owner}, which owns the range", line.prefix),
+            );
         }
     }
 }
 
 const fn why_none(refusal: NoLease) -> &'static str {
     match refusal {
-        NoLease::Dry => "the store has no range left of the pools that are open to it",
+        NoLease::Dry => "the store has no free range in any pool available to this client",
         NoLease::NoPool => {
-            "no pool of this kind is open to its classes here, or each excludes a part (option 67) that it does not ask for"
+            "no pool of this type on the link allows the client's classes, or all that do require Prefix \
+             Exclude (option 67), which the client did not request"
         }
         NoLease::TooMany => {
-            "it, the port that it sits behind, or the whole link has as many leases as [limits] of the link allow"
+            "the client, its port or the link has reached a lease limit set in the link's [limits]"
         }
-        NoLease::NotNow => "no range here has room now; the store may have more",
+        NoLease::NotNow => "this frontend's ranges have nothing available; the store may grant more",
     }
 }
 

@@ -137,16 +137,16 @@ pub struct Given {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NoLease {
     /// The store has said that all these pools are used up. The client may be told NoAddrsAvail or NoPrefixAvail.
-    #[error("the store says that every pool of the link is dry")]
+    #[error("all pools on the link are exhausted")]
     Dry,
     /// Nothing can be given now, but the store has not said that the pools are used up. The client gets no answer.
-    #[error("this frontend may give nothing now")]
+    #[error("this frontend is temporarily unable to assign leases")]
     NotNow,
     /// None of these pools is of the IA's kind, on its link, and in one of this frontend's relationships.
-    #[error("no pool of that kind on that link is this frontend's")]
+    #[error("this frontend has no pool of that type on the link")]
     NoPool,
     /// The client, its port, or the link has as many leases as the limits allow (SEC-02).
-    #[error("the client, the port that it sits behind, or its link has as many leases as it may")]
+    #[error("the client, its port or its link has reached the lease limit")]
     TooMany,
 }
 
@@ -160,7 +160,7 @@ pub enum NoRegistration {
     #[error("too many addresses are registered")]
     TooMany,
     /// The leases or cluster time are not known yet, or the session has ended.
-    #[error("nothing can be recorded now")]
+    #[error("registration is temporarily unavailable")]
     NotNow,
 }
 

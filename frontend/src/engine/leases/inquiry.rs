@@ -131,14 +131,14 @@ impl Leases {
     #[must_use]
     pub fn asked_about(&self, link: LinkId, duid: &[u8]) -> Vec<String> {
         let adopted = self.adoptions.claimed_by(link, duid);
-        let adopted = adopted.map(|prefix| format!("the store is asked to adopt {prefix}"));
+        let adopted = adopted.map(|prefix| format!("requesting adoption of {prefix} from the store"));
         let asked = self.inquiries.asked.iter();
         let asked = asked.filter(|(_, asked)| asked.stage == Stage::Asked && asked.is_of(link, duid));
         let asked = asked.map(|(prefix, _)| match self.owner_of(*prefix) {
             Owner::Partner(partner) => {
-                format!("{partner}, whose range it is in, is asked whether it promised {prefix}")
+                format!("checking whether {partner}, which owns the range, assigned {prefix}")
             }
-            _ => format!("the store is asked whether anybody can have promised {prefix}"),
+            _ => format!("checking with the store whether any frontend could have assigned {prefix}"),
         });
         adopted.chain(asked).collect()
     }

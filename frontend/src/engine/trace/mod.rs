@@ -179,7 +179,7 @@ impl TraceLog {
         "kept".clone_into(&mut event.decision);
         if event.reason.is_empty() {
             "partner".clone_into(&mut event.reason);
-            "still the partner's turn; a copy is kept".clone_into(&mut event.text);
+            "still deferred to the partner; the message is held".clone_into(&mut event.text);
         }
         if self.waiting.len() >= WAITING_MAX {
             self.waiting.pop_front();
@@ -275,31 +275,31 @@ fn answer_name(message_type: u8) -> &'static str {
 fn rule_of(reason: Discard) -> Option<&'static str> {
     match reason {
         Discard::AutonomyEnded | Discard::SentTooLate => {
-            Some("nothing is promised past the time for which the store let this frontend act alone")
+            Some("a frontend cannot assign or extend leases after its autonomy expires")
         }
         Discard::RangesDry | Discard::RangePending => {
-            Some("new leases come out of the ranges that this frontend owns, and they have none left")
+            Some("a frontend assigns new leases only from its own ranges, which are exhausted")
         }
         Discard::UnrecordedLease | Discard::AdoptionPending => {
-            Some("another frontend may have promised it, and nobody who can know has said")
+            Some("neither the partner nor the store has ruled out that another frontend assigned the lease")
         }
-        Discard::PromiseRefused => Some("the store did not take what the answer promises"),
+        Discard::PromiseRefused => Some("a held response is dropped if the store rejects any of its leases"),
         _ => None,
     }
 }
 
 fn cause_words(cause: Cause) -> &'static str {
     match cause {
-        Cause::Bucket => "the client's bucket is this frontend's",
-        Cause::RangeOwner => "the address asked for is of this frontend's range",
-        Cause::Any => "whoever gets a message answers it",
+        Cause::Bucket => "the client's hash bucket belongs to this frontend",
+        Cause::RangeOwner => "the requested address is in this frontend's range",
+        Cause::Any => "any frontend that receives the message responds",
         Cause::Standalone => "the relationship has no partner",
-        Cause::PartnerDown => "the partner is not live",
-        Cause::NewPartner => "the partner became one a moment ago, and gave no sign",
-        Cause::PartnerLinkDown => "the partner does not serve this link",
-        Cause::RelayUnheard => "the partner does not hear this relay",
+        Cause::PartnerDown => "the partner is down",
+        Cause::NewPartner => "the partner has just joined and sent no binding update",
+        Cause::PartnerLinkDown => "the partner is not serving this link",
+        Cause::RelayUnheard => "the partner is not receiving messages from this relay",
         Cause::Elapsed => "the client has waited longer than takeover_after",
-        Cause::SeenAgain => "it was left to the partner before, and came again",
-        Cause::Unhandled => "it was left to the partner, and nothing came of it",
+        Cause::SeenAgain => "the client retransmitted a message that was deferred to the partner",
+        Cause::Unhandled => "the message was deferred to the partner, which did not handle it",
     }
 }

@@ -23,19 +23,27 @@ const MODE: u32 = 0o600;
 #[derive(Debug, thiserror::Error)]
 pub enum StatusSocketError {
     /// The path is something else than a socket.
-    #[error("the status socket cannot be {}: a file that is no socket lies there; move it or name another path", path.display())]
+    #[error(
+        "cannot create status socket {}: the file exists and is not a socket; move it or change \
+         `status_socket`",
+        path.display()
+    )]
     NotASocket {
         /// The path.
         path: PathBuf,
     },
     /// Another process answers on this socket.
-    #[error("the status socket cannot be {}: another process answers there; stop it or name another path", path.display())]
+    #[error(
+        "cannot create status socket {}: another process is listening on it; stop that process or change \
+         `status_socket`",
+        path.display()
+    )]
     InUse {
         /// The path.
         path: PathBuf,
     },
     /// A system call failed.
-    #[error("the status socket cannot be {}: {}", path.display(), system_words(path, doing, source))]
+    #[error("cannot create status socket {}: {}", path.display(), system_words(path, doing, source))]
     System {
         /// The path.
         path: PathBuf,
@@ -51,11 +59,13 @@ fn system_words(path: &Path, doing: &str, error: &std::io::Error) -> String {
     let user = this_user();
     match error.kind() {
         ErrorKind::NotFound => format!(
-            "there is no folder {folder}. Make it, and let {user} write to it (systemd: RuntimeDirectory=leasehold)"
+            "directory {folder} does not exist; create it and make it writable by {user} (systemd: \
+             RuntimeDirectory=leasehold)"
         ),
         ErrorKind::PermissionDenied => {
             format!(
-                "{user} may not write to {folder}: give it the folder (`chown`), or name another path (`status_socket`)"
+                "{user} cannot write to {folder}; make that user its owner (`chown`) or change \
+                 `status_socket`"
             )
         }
         _ => format!("{error} ({doing})"),
@@ -87,15 +97,15 @@ impl Drop for SocketFile {
 /// [`StatusSocketError`]. Any other file in this place is left as it was.
 pub(in crate::process) fn open(path: &Path) -> Result<(UnixListener, SocketFile), StatusSocketError> {
     let failed = |doing| move |source| StatusSocketError::System { path: path.to_owned(), doing, source };
-    let address = SockAddr::unix(path).map_err(failed("reading its path"))?;
+    let address = SockAddr::unix(path).map_err(failed("parsing the path"))?;
     clear(path, &address)?;
-    let socket = Socket::new(Domain::UNIX, Type::STREAM, None).map_err(failed("making a socket"))?;
+    let socket = Socket::new(Domain::UNIX, Type::STREAM, None).map_err(failed("creating a socket"))?;
     socket.bind(&address).map_err(failed("binding"))?;
-    let found = std::fs::symlink_metadata(path).map_err(failed("looking at its file"))?;
+    let found = std::fs::symlink_metadata(path).map_err(failed("reading file metadata"))?;
     let file = SocketFile { path: path.to_owned(), device: found.dev(), inode: found.ino() };
-    std::fs::set_permissions(path, Permissions::from_mode(MODE)).map_err(failed("setting its mode"))?;
+    std::fs::set_permissions(path, Permissions::from_mode(MODE)).map_err(failed("setting permissions"))?;
     socket.listen(BACKLOG).map_err(failed("listening"))?;
-    socket.set_nonblocking(true).map_err(failed("making it not block"))?;
+    socket.set_nonblocking(true).map_err(failed("setting non-blocking mode"))?;
     Ok((UnixListener::from(socket), file))
 }
 
@@ -105,22 +115,22 @@ fn clear(path: &Path, address: &SockAddr) -> Result<(), StatusSocketError> {
     let found = match std::fs::symlink_metadata(path) {
         Ok(found) => found,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-        Err(error) => return Err(failed("looking at its file")(error)),
+        Err(error) => return Err(failed("reading file metadata")(error)),
     };
     if !found.file_type().is_socket() {
         return Err(StatusSocketError::NotASocket { path: path.to_owned() });
     }
-    let knock = Socket::new(Domain::UNIX, Type::STREAM, None).map_err(failed("making a socket"))?;
+    let knock = Socket::new(Domain::UNIX, Type::STREAM, None).map_err(failed("creating a socket"))?;
     // Non-blocking, because the other process may have no room for one more connection.
-    knock.set_nonblocking(true).map_err(failed("making it not block"))?;
+    knock.set_nonblocking(true).map_err(failed("setting non-blocking mode"))?;
     match knock.connect(address) {
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
-            std::fs::remove_file(path).map_err(failed("removing what an earlier process left"))
+            std::fs::remove_file(path).map_err(failed("removing the stale socket"))
         }
         Ok(()) => Err(StatusSocketError::InUse { path: path.to_owned() }),
         Err(error) if error.kind() == ErrorKind::WouldBlock => {
             Err(StatusSocketError::InUse { path: path.to_owned() })
         }
-        Err(error) => Err(failed("looking whether somebody answers")(error)),
+        Err(error) => Err(failed("checking whether the socket is in use")(error)),
     }
 }

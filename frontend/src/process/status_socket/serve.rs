@@ -41,7 +41,7 @@ pub(in crate::process) async fn serve(listener: UnixListener, published: watch::
                 });
             }
             Err(error) => {
-                tracing::debug!(%error, "the status socket took no connection");
+                tracing::debug!(%error, "failed to accept a connection on the status socket");
                 tokio::time::sleep(AFTER_REFUSAL).await;
             }
         }
@@ -64,9 +64,9 @@ async fn answer(mut stream: UnixStream, published: Published) -> std::io::Result
     };
     let answer = match published {
         _ if line != BUDGET_REQUEST.as_bytes() => {
-            Answer::error(format!("the request is not understood: send `{BUDGET_REQUEST}` and a line end"))
+            Answer::error(format!("invalid request: expected `{BUDGET_REQUEST}` followed by a newline"))
         }
-        None => Answer::error("this frontend has only just begun: ask again".to_owned()),
+        None => Answer::error("this frontend is still starting; try again".to_owned()),
         Some(budget) => {
             let age = clock::now().saturating_since(budget.as_of);
             Answer::budget(BudgetView::of(&budget, age))

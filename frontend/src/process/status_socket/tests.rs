@@ -121,7 +121,7 @@ fn what_is_no_socket_is_left_alone() {
     std::os::unix::fs::symlink(&elsewhere, &link).unwrap();
     assert!(matches!(open(&link), Err(StatusSocketError::NotASocket { .. })));
     let missing = open(&folder.0.join("no/such/folder.sock")).unwrap_err();
-    assert!(missing.to_string().contains("there is no folder"), "{missing}");
+    assert!(missing.to_string().contains("does not exist"), "{missing}");
 }
 
 #[tokio::test]
@@ -129,7 +129,7 @@ async fn one_line_is_answered_by_one_line() {
     let folder = Folder::new("answer");
     let (_file, sender) = start(&folder);
     let early = ask(&folder.socket(), b"budget\n").await;
-    assert!(early.budget.is_none() && early.error.unwrap().contains("ask again"));
+    assert!(early.budget.is_none() && early.error.unwrap().contains("try again"));
     sender.send_replace(Some(budget()));
     let answer = ask(&folder.socket(), b"budget\r\n").await;
     assert_eq!((answer.version, answer.error), (VERSION, None));
@@ -137,7 +137,7 @@ async fn one_line_is_answered_by_one_line() {
     assert_eq!((view.frontend.as_str(), view.untold_leases, view.store.in_reach), ("fe-a", 3, true));
     for garbage in [&b"\n"[..], b"status\n", b"budget budget\n", &[0xff; 64], b"GET / HTTP/1.1\r\n\r\n"] {
         let answer = ask(&folder.socket(), garbage).await;
-        assert!(answer.budget.is_none() && answer.error.unwrap().contains("not understood"));
+        assert!(answer.budget.is_none() && answer.error.unwrap().contains("invalid request"));
     }
 }
 

@@ -63,7 +63,7 @@ async fn fo_904_the_socket_tells_of_the_stores_loss_of_each_new_client_and_of_it
         !view.store.in_reach && view.pools[0].known.as_ref().is_some_and(|known| known.active == 1)
     })
     .await;
-    assert!(lost.store.was_reached && lost.summary.contains("out of reach"), "{}", lost.summary);
+    assert!(lost.store.was_reached && lost.summary.contains("has been unreachable"), "{}", lost.summary);
     let before = &lost.pools[0];
     assert!(before.autonomy_left_ms < before.autonomy_ms);
     for number in 2..=4 {
@@ -98,7 +98,7 @@ async fn a_frontend_that_the_store_refuses_tells_the_stores_reason() {
         }
     });
     let told = budget("the reason", &path, |view| view.summary.contains("does not name it")).await;
-    assert!(told.summary.contains("has not taken this frontend") && told.store.problem.is_some(), "{told:?}");
+    assert!(told.summary.contains("has had no store session") && told.store.problem.is_some(), "{told:?}");
     refusing.abort();
     drop(running);
 }
@@ -110,5 +110,5 @@ fn a_status_socket_that_cannot_be_had_is_refused_with_the_reason() {
     let config = FrontendConfig { status_socket: Some(path.clone()), ..config(&["127.0.0.1:9"]) };
     let refused = FrontendProcess::start(config).unwrap_err();
     std::fs::remove_file(&path).unwrap();
-    assert!(refused.to_string().contains("no socket lies there"), "{refused}");
+    assert!(refused.to_string().contains("is not a socket"), "{refused}");
 }

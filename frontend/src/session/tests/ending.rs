@@ -72,7 +72,7 @@ async fn a_message_without_sense_ends_the_connection() {
     assert!(kept.until_disconnected().await.is_empty());
     let problem = format!("{:?}", *kept.state.borrow());
     call.hear_the_end().await;
-    assert!(problem.contains("cannot be understood"), "{problem}");
+    assert!(problem.contains("invalid message"), "{problem}");
     open(&mut kept, &mut store, 2).await;
 }
 

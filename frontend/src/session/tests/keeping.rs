@@ -151,6 +151,6 @@ async fn a_store_address_that_is_written_wrong_is_told_though_another_answers() 
     let (_sender, state) = watch::channel(connected);
     let told = soon("a look at each", crate::session::addresses::look(&config, state)).await;
     assert_eq!(told.len(), 2, "{told:?}");
-    assert!(told[0].contains(&dead) && told[0].contains("written right"), "{told:?}");
+    assert!(told[0].contains(&dead) && told[0].contains("address is correct"), "{told:?}");
     assert!(told[1].contains("nonsense"), "{told:?}");
 }

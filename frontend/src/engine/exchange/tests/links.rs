@@ -128,9 +128,8 @@ fn an_interface_that_appears_later_or_changes_its_index_is_served() {
     }]);
     let warnings = lab.engine.survival_budget(lab.now).warnings;
     assert!(
-        warnings[0].contains("interface x is served")
-            && warnings[0]
-                .ends_with("`wam`, and the network file has no [[link]] of that name: did you mean `wan`?"),
+        warnings[0].contains("interface x are not being served")
+            && warnings[0].ends_with("`wam`, but the network file has no such [[link]]; did you mean `wan`?"),
         "{warnings:?}"
     );
 }

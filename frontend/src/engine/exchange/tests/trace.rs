@@ -107,7 +107,7 @@ fn a_lease_is_told_as_new_then_as_extended_then_as_withdrawn_and_what_is_release
     assert_eq!((withdrawn.valid_secs, withdrawn.pool.as_str()), (0, ""));
     lab.send(Msg::to_server(msg::RELEASE).na(1, &[&given])).expect("a Reply");
     let notes = one(&mut lab).notes;
-    assert!(notes.iter().any(|note| note.contains("was ACTIVE, is RELEASED")), "{notes:?}");
+    assert!(notes.iter().any(|note| note.contains("changed from ACTIVE to RELEASED")), "{notes:?}");
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn r5_a_lease_of_the_partners_range_is_told_as_extended_for_it() {
     let event = one(&mut lab);
     assert_eq!(event.answered[0].leases[0].range, "fe-b");
     assert!(
-        event.notes.iter().any(|note| note.starts_with("2001:db8:1::1810 is of a range of")),
+        event.notes.iter().any(|note| note.starts_with("2001:db8:1::1810 was extended on behalf of")),
         "{:?}",
         event.notes
     );
@@ -175,11 +175,11 @@ fn a_client_that_is_looked_up_and_a_lease_that_is_adopted_are_told_as_waiting() 
     assert!(lab.send(Msg::renew().na(1, &["2001:db8:1::1c10"])).is_none());
     let event = one(&mut lab);
     assert_eq!(decided(&event), ("kept", "decision"));
-    assert_eq!(event.text, "the store is asked to adopt 2001:db8:1::1c10");
+    assert_eq!(event.text, "requesting adoption of 2001:db8:1::1c10 from the store");
     let mut lab = traced(Lab::new(), vec![filter(1, duid(DUID))]);
     assert!(lab.send(Msg::renew().na(1, &["2001:db8:1::1810"]).na(2, &["2001:db8:1::1e10"])).is_none());
-    let asked = "fe-b, whose range it is in, is asked whether it promised 2001:db8:1::1810; \
-                 the store is asked whether anybody can have promised 2001:db8:1::1e10";
+    let asked = "checking whether fe-b, which owns the range, assigned 2001:db8:1::1810; \
+                 checking with the store whether any frontend could have assigned 2001:db8:1::1e10";
     assert_eq!(one(&mut lab).text, asked);
     assert!(lab.wait(2000).is_empty());
     assert_eq!(decided(&one(&mut lab)), ("discarded", "unrecorded_lease"));
@@ -191,7 +191,7 @@ fn a_discarded_message_is_told_with_its_reason_and_a_malformed_one_by_its_sender
     assert!(lab.send(Msg::bare(msg::RENEW).client(DUID).na(1, &[])).is_none());
     let event = one(&mut lab);
     assert_eq!((decided(&event), event.traces.as_slice()), (("discarded", "no_server_id"), &[1, 2][..]));
-    assert_eq!(event.text, "a Server Identifier is required and absent");
+    assert_eq!(event.text, "the Server Identifier is missing");
     let mut cut = Msg::solicit().na(1, &[]).as_ref().to_vec();
     cut.pop();
     assert!(lab.send(&cut).is_none());
@@ -322,12 +322,12 @@ fn sv_157_each_test_of_each_class_is_told_with_its_outcome_within_a_bound() {
         told(&classes),
         [
             "asks: yes, `known` is false; `pkt6.msgtype == 1` is true for 0x00000001",
-            "keyed: no, its user_class is none of the values",
+            "keyed: no, its user_class matches none of the values",
             "late: yes, `pool('a1')` is true"
         ]
     );
     classes.extend((0..1000).map(|n| class(&format!("c{n}"), "known")));
-    assert_eq!(told(&classes).last().expect("told"), "later classes are not shown");
+    assert_eq!(told(&classes).last().expect("told"), "further classes are not shown");
 }
 
 #[test]
@@ -343,13 +343,13 @@ fn sv_305_sec_02_why_an_ia_gets_nothing_is_told() {
         wire.links[0].limits = Some(v1::Limits { leases_per_client: Some(1), ..v1::Limits::default() });
     };
     let notes = told(&bound, Msg::request().na(1, &[]).na(2, &[]));
-    assert!(notes.contains("IAID 2: it, the port"), "{notes}");
+    assert!(notes.contains("IAID 2: the client, its port"), "{notes}");
     let no_prefixes = |wire: &mut v1::Network| {
         wire.pools.retain(|pool| pool.name != "p1");
         wire.relationships[0].pools.retain(|name| name != "p1");
     };
     let notes = told(&no_prefixes, Msg::request().na(1, &[]).pd(2, &[]));
-    assert!(notes.contains("IAID 2: no pool of this kind"), "{notes}");
+    assert!(notes.contains("IAID 2: no pool of this type"), "{notes}");
 }
 
 #[test]

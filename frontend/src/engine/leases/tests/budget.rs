@@ -86,7 +86,7 @@ fn fo_911_past_autonomy_known_leases_get_no_more_than_the_budget_says() {
     let given = b.extend(1, prefix).unwrap().valid;
     // Equal to the second, since a lifetime is told in whole seconds.
     assert!(given.span() <= left && given.span() + Duration::from_secs(1) > left, "{given:?} {left:?}");
-    assert!(budget(&b).sentence().contains("Known leases are not extended any more: they get what is left"));
+    assert!(budget(&b).sentence().contains("Existing leases cannot be extended: renewals are limited"));
     b.ms += u64::try_from(left.as_millis()).unwrap();
     assert_eq!(acknowledged_left(&b, POOL), Duration::ZERO);
     assert_eq!(b.extend(1, prefix), None);
@@ -135,7 +135,10 @@ fn a_frontend_that_stops_has_no_budget() {
     b.leases.begin_stop(b.now());
     assert_eq!(of(&b, POOL).new_leases, 0);
     let sentence = budget(&b).sentence();
-    assert_eq!(sentence, "The store is in reach. No new client is served: this frontend is stopping.");
+    assert_eq!(
+        sentence,
+        "The store is reachable. New clients cannot be served: this frontend is shutting down."
+    );
 }
 
 #[test]
