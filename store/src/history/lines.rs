@@ -95,7 +95,7 @@ fn read_key(path: &Path) -> Result<Hmac<Sha256>, HistoryError> {
         leasehold_proto::tls::pem_text(std::fs::read(path).map_err(|error| unusable(error.to_string()))?);
     let secret = text.trim_ascii();
     if secret.len() < KEY_LEN_MIN {
-        return Err(unusable(format!("it has fewer than {KEY_LEN_MIN} characters")));
+        return Err(unusable(format!("the key is shorter than {KEY_LEN_MIN} characters")));
     }
     Hmac::new_from_slice(secret).map_err(|error| unusable(error.to_string()))
 }

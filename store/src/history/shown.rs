@@ -12,7 +12,7 @@ const HASH_DIGITS: usize = 32;
 
 /// A client and what it has.
 #[derive(Debug, Serialize)]
-#[expect(missing_docs, reason = "docs/operations/history.md has a table of the fields")]
+#[expect(missing_docs, reason = "docs/guides/history.md has a table of the fields")]
 pub struct ShownHolder {
     pub lease: String,
     pub duid: String,
@@ -31,7 +31,7 @@ pub struct ShownHolder {
 
 /// One change.
 #[derive(Debug, Serialize)]
-#[expect(missing_docs, reason = "docs/operations/history.md has a table of the fields")]
+#[expect(missing_docs, reason = "docs/guides/history.md has a table of the fields")]
 pub struct ShownChange {
     pub at: Option<String>,
     pub id: String,

@@ -315,7 +315,7 @@ fn sec_08_lines_wait_for_syslog_hide_clients_on_request_and_keep_what_relays_say
     apply(&history, 1, Leased, 1, b"eth\"0");
     apply(&history, 2, Renewed, 1, b"a\nb");
     assert!(!history.write_lines());
-    assert!(history.figures().problems[0].contains("they wait on disk"));
+    assert!(history.figures().problems[0].contains("they are queued on disk"));
     let syslog = UnixDatagram::bind(&socket).unwrap();
     while history.write_lines() {}
     assert_eq!(history.figures().problems, [""; 0]);

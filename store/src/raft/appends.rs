@@ -54,7 +54,7 @@ impl Unanswered {
                     return Some(answer);
                 }
                 Err(_) if is_waited_for => {
-                    return Some(Err(Status::deadline_exceeded("no answer to an append")));
+                    return Some(Err(Status::deadline_exceeded("no response to an append request")));
                 }
                 // A request may have been sent at any moment of this wait. So the time limit starts again now.
                 Err(_) => is_waited_for = self.is_any(),
@@ -123,7 +123,8 @@ pub(crate) fn result_of(
         Ok(matched) => peers.acknowledged(raft_id, term, matched.as_ref()),
         Err(StreamAppendError::Conflict(lacks)) if peers.went_back(raft_id, term, lacks) => {
             return Err(Status::data_loss(
-                "it lacks entries that it had acknowledged, as if an older copy of its data folder was put in place: stop it, and start it with --rejoin",
+                "the node is missing entries that it had acknowledged; its data directory may have been \
+                 replaced with an older copy. Restart it with --rejoin",
             ));
         }
         Err(_) => {}
@@ -132,8 +133,8 @@ pub(crate) fn result_of(
 }
 
 fn read(answer: v1::RaftAppendAnswer) -> Result<StreamAppendResult<Types>, Status> {
-    let wrong = |error: codec::CodecError| Status::internal(format!("the answer {error}"));
-    match answer.result.ok_or_else(|| Status::internal("the answer is empty"))? {
+    let wrong = |error: codec::CodecError| Status::internal(format!("invalid response: {error}"));
+    match answer.result.ok_or_else(|| Status::internal("empty response"))? {
         AppendResult::Matched(matched) => Ok(Ok(matched.log_id.as_ref().map(codec::log_id_from))),
         AppendResult::Conflict(id) => Ok(Err(StreamAppendError::Conflict(codec::log_id_from(&id)))),
         AppendResult::Higher(ballot) => {

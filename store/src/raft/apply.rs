@@ -94,7 +94,7 @@ impl<R: Replicated> ReplicatedStateMachine<R> {
             return Err(LoadError::Disk(DiskError::Other {
                 doing: "installing a snapshot",
                 path: disk.folder.root().to_owned(),
-                detail: "it holds another kind of state machine".into(),
+                detail: "the snapshot contains a different type of state machine".into(),
             }));
         };
         let db = received.filling.keep();

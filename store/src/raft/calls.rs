@@ -79,7 +79,7 @@ impl Peer {
     ) -> Result<T, Status> {
         match tokio::time::timeout(limit, call).await {
             Ok(answer) => answer.map(tonic::Response::into_inner),
-            Err(_) => Err(Status::deadline_exceeded(format!("no answer within {} ms", limit.as_millis()))),
+            Err(_) => Err(Status::deadline_exceeded(format!("no response within {} ms", limit.as_millis()))),
         }
     }
 
@@ -108,7 +108,7 @@ impl Peer {
             let answer = self.ask(clock::real(option.soft_ttl()), client.vote(message)).await?;
             self.channels.inner.stretch.answered(&self.node.name, answer.write_ms);
             let vote = codec::vote_from(answer.ballot.as_ref())
-                .map_err(|error| Status::internal(format!("the answer {error}")))?;
+                .map_err(|error| Status::internal(format!("invalid response: {error}")))?;
             Ok(VoteResponse::new(vote, answer.last.as_ref().map(codec::log_id_from), answer.granted))
         };
         work.await.map_err(|error: Status| self.unreachable(&error).into())
@@ -129,7 +129,7 @@ impl RaftNetworkV2<Types> for Peer {
         let mut answers = RaftNetworkV2::stream_append(self, Box::pin(stream::iter([rpc])), option).await?;
         match answers.next().await {
             Some(answer) => Ok(answer?.into()),
-            None => Err(NetworkError::from_string("the stream ended without an answer").into()),
+            None => Err(NetworkError::from_string("the stream ended without a response").into()),
         }
     }
 
@@ -211,7 +211,7 @@ impl RaftNetworkV2<Types> for Peer {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let SnapshotData::Checkpoint(checkpoint) = snapshot.snapshot else {
-            return Err(NetworkError::from_string("only a checkpoint made here can be sent").into());
+            return Err(NetworkError::from_string("only a local checkpoint can be sent").into());
         };
         let fetch = Arc::new(OnceLock::new());
         let last = checkpoint.meta.last_log_id;
@@ -224,7 +224,7 @@ impl RaftNetworkV2<Types> for Peer {
             let mut client = self.client()?;
             let answer = self.ask(SNAPSHOT_TIMEOUT, client.install_snapshot(chunks)).await?;
             codec::vote_from(answer.ballot.as_ref())
-                .map_err(|error| Status::internal(format!("the answer {error}")))
+                .map_err(|error| Status::internal(format!("invalid response: {error}")))
         };
         let answer = tokio::select! {
             answer = work => answer,
@@ -246,7 +246,14 @@ impl RaftNetworkV2<Types> for Peer {
                 Ok(SnapshotResponse::new(answered))
             }
             Err(error) => {
-                tracing::warn!(event = "snapshot_not_taken", node = %self.node, error = %reason_of(&error), "a snapshot was not taken");
+                // Log reference: A snapshot transfer to a lagging node failed, and the leader will retry. If
+                // this recurs, check that node's log and free disk space.
+                tracing::warn!(
+                    event = "snapshot_not_taken",
+                    node = %self.node,
+                    error = %reason_of(&error),
+                    "failed to transfer a snapshot"
+                );
                 Err(self.unreachable(&error).into())
             }
         }

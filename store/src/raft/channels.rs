@@ -97,7 +97,14 @@ impl NodeChannels {
         let shared = Arc::clone(&self.inner);
         tokio::task::spawn_blocking(move || {
             if let Err(error) = shared.roster.save() {
-                tracing::warn!(event = "members_not_saved", %error, "members.json in the data folder cannot be written");
+                // Log reference: The member list could not be saved in the data directory, so after a restart
+                // the node may find only the members in its node file. Check the disk, and list all members
+                // in the node file.
+                tracing::warn!(
+                    event = "members_not_saved",
+                    %error,
+                    "cannot write members.json in the data directory"
+                );
             }
         });
     }
@@ -117,7 +124,8 @@ impl NodeChannels {
         if self.roster().found(name, has_moved.then_some(address)) && has_moved {
             tracing::info!(
                 event = "node_moved",
-                "{name} has moved to {address}: `leasehold admin nodes move` tells all nodes for good"
+                "{name} has moved to {address}; run `leasehold admin nodes move` to save the new address \
+                 on all nodes"
             );
         }
     }

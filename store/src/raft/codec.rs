@@ -21,16 +21,16 @@ const ENTRY_FORMAT: u32 = 1;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CodecError {
     /// It is not protobuf, or another kind of message.
-    #[error("cannot be decoded: {0}")]
+    #[error("decoding failed: {0}")]
     Undecodable(String),
     /// A required field is missing.
     #[error("{0} is missing")]
     Missing(&'static str),
     /// Written by another version.
-    #[error("has format {0}, this program reads format {ENTRY_FORMAT}")]
+    #[error("unsupported format {0} (this binary reads format {ENTRY_FORMAT})")]
     Format(u32),
     /// Bits changed since it was written.
-    #[error("has checksum {found:08x}, its content gives {computed:08x}")]
+    #[error("checksum mismatch (stored {found:08x}, computed {computed:08x})")]
     Checksum {
         /// The checksum that was stored.
         found: u32,
@@ -38,7 +38,7 @@ pub(crate) enum CodecError {
         computed: u32,
     },
     /// The membership contradicts itself.
-    #[error("names an impossible membership: {0}")]
+    #[error("invalid membership: {0}")]
     Membership(String),
 }
 

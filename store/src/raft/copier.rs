@@ -107,8 +107,8 @@ impl Copier {
     pub(crate) fn checkpoint(&self, target: &Path) -> Result<(), DiskError> {
         let guard = self.shared.db();
         let Some(db) = guard.as_ref() else {
-            let detail = "the state is closed".to_owned();
-            return Err(DiskError::Other { doing: "making a checkpoint", path: target.to_owned(), detail });
+            let detail = "the state database is closed".to_owned();
+            return Err(DiskError::Other { doing: "creating a checkpoint", path: target.to_owned(), detail });
         };
         self.shared.write_pending(db)?;
         self.shared.flush(db)?;
@@ -140,12 +140,18 @@ impl Copier {
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         let Some(thread) = thread else { return };
         if thread.join().is_err() {
-            self.shared.stop.because("the thread that copies the state panicked");
+            self.shared.stop.because("the state database writer thread panicked");
             return;
         }
         let Some(db) = self.shared.db().take() else { return };
         if let Err(error) = self.shared.write_pending(&db).and_then(|()| self.shared.flush(&db)) {
-            tracing::warn!(event = "state_not_flushed", %error, "the copy of the state was not flushed at the end; the log has the rest");
+            // Log reference: The state database was not fully written at shutdown. The missing updates are in
+            // the Raft log. Check the disk and its free space.
+            tracing::warn!(
+                event = "state_not_flushed",
+                %error,
+                "failed to flush the state database at shutdown; the missing updates are in the Raft log"
+            );
         }
     }
 }

@@ -18,21 +18,29 @@ pub enum StartError {
     Disk(#[from] DiskError),
     /// The log lacks what this node has acknowledged, so the node must not vote with it.
     #[error(
-        "{0}; this node does not vote with such a log: start it with --rejoin, which sets the folder aside and fetches everything from the others"
+        "{0}; this node cannot vote safely. Start it with --rejoin to set its data aside and fetch a full \
+         copy from the other nodes"
     )]
     Damaged(#[from] LogDamage),
     /// An administrator has removed this node.
     #[error(
-        "this node was removed from the store, and does nothing any more: disable its service. To bring it back, start it with --rejoin, and run `leasehold admin nodes add`"
+        "this node was removed from the store; disable its service. To add it back, start it with --rejoin \
+         and run `leasehold admin nodes add`"
     )]
     Removed,
     /// The data would be set aside, and the others may not be able to send it again.
     #[error(
-        "--rejoin has changed nothing: no other store node leads with a majority, so this node's data may be needed. Start the other nodes first. If there are none, or they are lost, found the cluster anew from an export of this folder or from a backup (docs/operations/lost-quorum.md)"
+        "--rejoin made no changes: no other store node is a leader with quorum, so this node's data may \
+         still be needed. Start the other nodes first. If none are left, restore the cluster from an export \
+         of this data directory or from a backup (see docs/guides/recovery.md)"
     )]
     Needed,
     /// Another process of this node is running.
-    #[error("a store node runs on the data folder {} already: if it is {name}, stop it first; else `data` in {name}'s configuration is wrong, and names another node's folder", path.display())]
+    #[error(
+        "data directory {} is in use by a running store node. If that node is {name}, stop it first; \
+         otherwise correct `data` in the node file of {name}",
+        path.display()
+    )]
     Running {
         /// This node's name.
         name: String,
@@ -41,17 +49,18 @@ pub enum StartError {
     },
     /// No state machine can be made of the rows.
     #[error(
-        "the copy of the state cannot be loaded: {0}; if a newer version wrote it, start that one; else start this node with --rejoin, which sets the folder aside and fetches everything from the others"
+        "cannot load the state database: {0}. If a newer version wrote it, run that version. Otherwise \
+         start this node with --rejoin to set its data aside and fetch a full copy from the other nodes"
     )]
     Restore(#[from] RowError),
     /// The configuration contradicts itself.
-    #[error("configuration: {0}")]
+    #[error("invalid configuration: {0}")]
     Config(String),
     /// The system gave no random number for the Raft id.
-    #[error("the system gives no random numbers: {0}")]
+    #[error("cannot get random numbers from the kernel: {0}")]
     Random(String),
     /// openraft refuses to start.
-    #[error("Raft does not start: {0}")]
+    #[error("cannot start Raft: {0}")]
     Raft(String),
 }
 
@@ -59,16 +68,16 @@ pub enum StartError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// It certainly was not appended. Ask the leader.
-    #[error("not the leader{}", leader.as_ref().map_or_else(String::new, |leader| format!("; that is {leader}")))]
+    #[error("not the leader{}", leader.as_ref().map_or_else(String::new, |leader| format!("; the leader is {leader}")))]
     NotLeader {
         /// The leader, if one is known.
         leader: Option<NodeAddress>,
     },
     /// It may have been committed, or may yet be: ask again with the same numbers.
-    #[error("the leader changed meanwhile; whether this was committed is unknown")]
+    #[error("the leader changed; the request may or may not have been committed")]
     Unknown,
     /// It is larger than an entry may be, and certainly was not appended.
-    #[error("a proposal of {bytes} bytes is larger than {limit}")]
+    #[error("a proposal of {bytes} bytes exceeds the limit of {limit}")]
     TooLarge {
         /// Bytes proposed.
         bytes: usize,
@@ -84,13 +93,13 @@ pub enum ProposeError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// This node does not lead. Ask the leader.
-    #[error("not the leader{}", leader.as_ref().map_or_else(String::new, |leader| format!("; that is {leader}")))]
+    #[error("not the leader{}", leader.as_ref().map_or_else(String::new, |leader| format!("; the leader is {leader}")))]
     NotLeader {
         /// The leader, if one is known.
         leader: Option<NodeAddress>,
     },
     /// Too few nodes answered.
-    #[error("too few store nodes answer: {0}")]
+    #[error("too few store nodes are reachable: {0}")]
     NoQuorum(String),
     /// The node stops.
     #[error("the node has stopped: {0}")]

@@ -65,7 +65,8 @@ async fn find_cluster<R: Replicated>(inner: &Inner<R>) {
             Ok(Turn::NameLeads) => {
                 let name = &inner.config.name;
                 inner.stop.because(format!(
-                    "the name `{name}` is in use by a live node, which leads the cluster: give this node another name, or stop the other one"
+                    "the name `{name}` is in use by a running node, the current leader; rename this node \
+                     or stop the other one"
                 ));
                 return;
             }
@@ -111,9 +112,7 @@ async fn keep_place<R: Replicated>(inner: &Inner<R>) {
         let is_lost = is_replaced(&inner.config.name, inner.raft_id, heard());
         turns = if is_lost { turns + 1 } else { 0 };
         if turns == REPLACED_TURNS {
-            return inner.condemn(
-                "this node was replaced since, and another data folder has its place in the cluster",
-            );
+            return inner.condemn("this node was replaced by a member with a different data directory");
         }
     }
 }
@@ -131,9 +130,15 @@ pub(super) fn called_in_vain<R: Replicated>(inner: &Inner<R>, call: &v1::RaftCal
         inner.channels.roster().called_by(&call.from_name, &call.from_address);
     } else if now.members.len() == 1 {
         let caller = &call.from_name;
+        // Log reference: This node bootstrapped a separate cluster, but another cluster with the same name
+        // treats it as a member. Stop this node, empty its data directory, and list the existing members in
+        // its node file. If this node's cluster is the correct one, stop the node that is contacting it
+        // instead.
         tracing::error!(
             event = "second_cluster",
-            "this node has founded a cluster of its own, and {caller} calls it as a member of another: stop this node, empty its data folder, and list {caller} in its file. If this cluster is the right one, stop {caller}"
+            "this node bootstrapped a separate cluster, but {caller} is contacting it as a member of \
+             another. Stop this node, empty its data directory, and list {caller} in its node file. If this \
+             node's cluster is the correct one, stop {caller} instead"
         );
     }
 }
@@ -170,7 +175,7 @@ async fn turn<R: Replicated>(inner: &Inner<R>) -> Result<Turn, String> {
         .iter()
         .filter_map(|(node, answer)| match answer {
             Err(status) if matches!(status.code(), Code::FailedPrecondition | Code::PermissionDenied) => {
-                Some(format!("{node} refuses this node: {}", status.message()))
+                Some(format!("{node} rejected this node: {}", status.message()))
             }
             _ => None,
         })
@@ -205,12 +210,12 @@ async fn meet<R: Replicated>(
     let votes = membership
         .is_some_and(|all| all.configs.iter().any(|voters| voters.raft_ids.contains(&inner.raft_id)));
     if votes {
-        return Ok(Turn::Wait("this node is a member; the leader has yet to reach it".into()));
+        return Ok(Turn::Wait("this node is a member, but the leader has not contacted it yet".into()));
     }
     let Some(leader) = &answer.leader else {
         return Ok(Turn::Wait(format!(
-            "{node} is of the cluster, but hears no leader: most of its nodes must come back with their data folders. If \
-             these are lost, found the cluster anew from what is left (docs/operations/lost-quorum.md)"
+            "{node} is a member, but has no leader. Start a quorum of nodes with their existing data \
+             directories. If those are lost, restore the cluster (see docs/guides/recovery.md)"
         )));
     };
     if leader.name == inner.config.name {
@@ -235,14 +240,14 @@ async fn ask_to_join<R: Replicated>(inner: &Inner<R>, leader: &v1::RaftMember) -
     };
     let answer = tokio::time::timeout(JOIN_TIMEOUT, answer)
         .await
-        .unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer")));
+        .unwrap_or_else(|_| Err(Status::deadline_exceeded("no response")));
     match answer.map(|answer| answer.outcome) {
         Ok(Some(Outcome::Joined(_))) => {
             tracing::info!(event = "joined", "this node has joined the cluster");
             Ok(Turn::Progress)
         }
         Ok(Some(Outcome::Learning(_))) => Ok(Turn::Progress),
-        Ok(Some(Outcome::Refused(reason))) => Err(format!("{leader} refuses this node: {reason}")),
+        Ok(Some(Outcome::Refused(reason))) => Err(format!("{leader} rejected this node: {reason}")),
         Ok(Some(Outcome::Removed(_))) => {
             inner.mark(opening::REMOVED);
             Err(StartError::Removed.to_string())
@@ -261,17 +266,19 @@ async fn found_or_wait<R: Replicated>(
 ) -> Result<Turn, String> {
     let initialized = inner.raft.is_initialized().await.map_err(|error| error.to_string())?;
     if initialized {
-        return Ok(Turn::Wait("no other member answers".into()));
+        return Ok(Turn::Wait("no other member is reachable".into()));
     }
     let first = inner.config.members.first().map_or("", |node| node.name.as_str());
     if first != inner.config.name {
-        return Ok(Turn::Wait(format!("`{first}` founds the cluster when all listed nodes answer")));
+        return Ok(Turn::Wait(format!(
+            "`{first}` will bootstrap the cluster when all listed nodes are reachable"
+        )));
     }
     let mut members = BTreeMap::new();
     for (node, answer) in answers {
         let Ok(answer) = answer else {
             let why = refused.first().cloned().unwrap_or_else(|| {
-                format!("{node} does not answer; a cluster is founded only when all known nodes do")
+                format!("{node} is unreachable; bootstrapping a cluster requires all known nodes")
             });
             return Ok(Turn::Wait(why));
         };
@@ -280,7 +287,7 @@ async fn found_or_wait<R: Replicated>(
         }
         if answer.name != node.name {
             return Err(format!(
-                "at {} answers `{}`, not `{}`: correct the list of store nodes",
+                "the node at {} is `{}`, not `{}`; correct the list of store nodes",
                 node.address, answer.name, node.name
             ));
         }
@@ -290,14 +297,14 @@ async fn found_or_wait<R: Replicated>(
         members.insert(inner.raft_id, own.clone());
     }
     if members.len() != inner.config.members.len() {
-        return Err("two listed store nodes are one: correct the list".into());
+        return Err("two entries in the list of store nodes refer to the same node; correct the list".into());
     }
-    tracing::info!(event = "founding", members = members.len(), "this node founds the cluster");
+    tracing::info!(event = "founding", members = members.len(), "bootstrapping the cluster");
     match inner.raft.initialize(members).await {
         Ok(()) => Ok(Turn::Progress),
         Err(error) => {
-            tracing::debug!(%error, "not founded");
-            Ok(Turn::Wait("somebody was quicker to found the cluster".into()))
+            tracing::debug!(%error, "bootstrap failed");
+            Ok(Turn::Wait("another node has already bootstrapped the cluster".into()))
         }
     }
 }

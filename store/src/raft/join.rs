@@ -28,7 +28,7 @@ const RECENTLY: Duration = Duration::from_secs(2);
 /// Takes `node` one step further towards being a voter.
 pub(crate) async fn step<R: Replicated>(inner: &Inner<R>, node: &v1::RaftMember, has_data: bool) -> Outcome {
     if node.raft_id == 0 {
-        return Outcome::Refused(format!("`{}` does not say which incarnation of it asks", node.name));
+        return Outcome::Refused(format!("the join request from `{}` has no Raft ID", node.name));
     }
     if metrics::now(&inner.raft).role != NodeRole::Leader {
         let (_, leader) = metrics::membership_and_leader(&inner.raft);
@@ -38,7 +38,7 @@ pub(crate) async fn step<R: Replicated>(inner: &Inner<R>, node: &v1::RaftMember,
         return Outcome::Retry("another node is joining".into());
     };
     if !metrics::is_settled(&inner.raft) {
-        return Outcome::Retry("a change of the membership is under way".into());
+        return Outcome::Retry("a membership change is in progress".into());
     }
     upkeep::remember_members(inner);
     // The members may have changed before the lock was taken.
@@ -57,13 +57,13 @@ pub(crate) async fn step<R: Replicated>(inner: &Inner<R>, node: &v1::RaftMember,
         match alive(inner, member.raft_id, &member.node, member.heard_ago).await {
             Alive::Yes => {
                 return Outcome::Refused(format!(
-                    "the name `{}` is in use by a live node at {}: give this node another name, or stop that one",
+                    "the name `{}` is in use by a running node at {}; rename this node or stop the other one",
                     node.name, member.node.address
                 ));
             }
             Alive::Perhaps => {
                 return Outcome::Retry(format!(
-                    "the earlier incarnation of `{}` was heard a moment ago",
+                    "the previous instance of `{}` was active recently",
                     node.name
                 ));
             }
@@ -81,7 +81,7 @@ pub(crate) async fn step<R: Replicated>(inner: &Inner<R>, node: &v1::RaftMember,
             inner.channels.is_at(&node.name, &node.address).await;
             member = inner.channels.place(&member);
         }
-        tracing::info!(event = "node_joins", "{} joins: it fetches everything before it votes", node.name);
+        tracing::info!(event = "node_joins", "{} is joining and must catch up before it can vote", node.name);
         let added = change(inner, ChangeMembers::AddNodes(BTreeMap::from([(node.raft_id, member)]))).await;
         let entries_behind = now.last_log.map_or(0, |index| index.saturating_add(1));
         return added
@@ -99,15 +99,15 @@ pub(crate) async fn step<R: Replicated>(inner: &Inner<R>, node: &v1::RaftMember,
     if old_voters.is_empty() && !is_invited {
         let name = &node.name;
         return Outcome::Retry(format!(
-            "this node is a learner until `leasehold admin nodes promote {name}`"
+            "this node remains a learner until you run `leasehold admin nodes promote {name}`"
         ));
     }
     if !known.is_caught_up() {
         let entries_behind = known.lag_entries.or(now.last_log).unwrap_or(0);
         return Outcome::Learning(v1::RaftLearning { entries_behind });
     }
-    let place = if old_voters.is_empty() { "" } else { ", in the place of its earlier incarnation" };
-    tracing::info!(event = "node_votes", "{} has everything, and votes from now on{place}", node.name);
+    let place = if old_voters.is_empty() { "" } else { ", replacing its previous instance" };
+    tracing::info!(event = "node_votes", "{} has caught up and is becoming a voter{place}", node.name);
     let swap = vec![
         ChangeMembers::AddVoterIds(BTreeSet::from([node.raft_id])),
         ChangeMembers::RemoveVoters(old_voters),
@@ -131,12 +131,12 @@ async fn stranger<R: Replicated>(
         let confirmed = inner.raft.ensure_linearizable(ReadPolicy::ReadIndex);
         return match tokio::time::timeout(CHANGE_TIMEOUT, confirmed).await {
             Ok(Ok(_)) => Outcome::Removed(v1::RaftRemoved {}),
-            _ => Outcome::Retry("it hears no majority".into()),
+            _ => Outcome::Retry("cannot reach a quorum".into()),
         };
     }
     let (name, address) = (&node.name, &node.address);
-    let what = if was_removed { "was removed from the store" } else { "is no member" };
-    Outcome::Retry(format!("`{name}` {what}, and waits for `leasehold admin nodes add {name} {address}`"))
+    let what = if was_removed { "was removed from the store" } else { "is not a member" };
+    Outcome::Retry(format!("`{name}` {what}; to add it, run `leasehold admin nodes add {name} {address}`"))
 }
 
 /// Changes the membership. The error says why the change is not committed.
@@ -156,10 +156,10 @@ pub(crate) async fn change<R: Replicated>(
         }
         // openraft's own message names nodes by number only.
         Ok(Err(error)) => {
-            tracing::debug!(%error, "the membership is not changed");
-            Err("the store nodes cannot agree on a change of the members at the moment".into())
+            tracing::debug!(%error, "membership change failed");
+            Err("the store cannot commit a membership change at the moment".into())
         }
-        Err(_) => Err("the change of the membership is not committed yet".into()),
+        Err(_) => Err("the membership change is not committed yet".into()),
     }
 }
 

@@ -173,7 +173,7 @@ impl LogStore {
                 told.raise(last.saturating_add(1));
                 lock(&remembered).shrink(told.next_index());
             })
-            .map_err(|error| DiskError::system("starting the log's thread", db.path(), &error))?;
+            .map_err(|error| DiskError::system("starting the log writer thread", db.path(), &error))?;
         let inner = Inner { db: Mutex::new(Some(db)), flusher, memory, flushed, synced, keep_bytes };
         let store = Self { inner: Arc::new(inner) };
         Ok(OpenedLog { store, purged: checked.purged, last: checked.last })
@@ -393,7 +393,7 @@ impl RaftLogStorage<Types> for LogStore {
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         if !self.inner.flushed.covers(log_id.index) {
             return Err(io::Error::other(format!(
-                "asked to purge the log up to {}, but the state on disk only covers what is before {}",
+                "cannot purge the log up to {}: the state on disk only covers entries before {}",
                 log_id.index,
                 self.inner.flushed.next_index(),
             )));

@@ -18,7 +18,7 @@ use crate::rocks::{DiskError, LogDb, SyncedMark};
 
 /// What is wrong with a log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the log in {} is damaged: {what}", path.display())]
+#[error("the Raft log in {} is damaged: {what}", path.display())]
 pub struct LogDamage {
     /// The log's folder.
     pub path: PathBuf,
@@ -48,7 +48,7 @@ pub(crate) fn check(
             v1::RaftBallot::decode(bytes.as_slice())
                 .map_err(codec::CodecError::from)
                 .and_then(|ballot| codec::vote_from(Some(&ballot)))
-                .map_err(|error| damage(format!("meta/vote {error}")))?,
+                .map_err(|error| damage(format!("meta/vote: {error}")))?,
         ),
     };
     let purged = match db.purged()? {
@@ -56,7 +56,7 @@ pub(crate) fn check(
         Some(bytes) => Some(
             v1::RaftLogId::decode(bytes.as_slice())
                 .map(|id| codec::log_id_from(&id))
-                .map_err(|error| damage(format!("meta/purged {error}")))?,
+                .map_err(|error| damage(format!("meta/purged: {error}")))?,
         ),
     };
     let mut last = purged;
@@ -65,14 +65,14 @@ pub(crate) fn check(
         let expected = last.map_or(0, |id| id.index.saturating_add(1));
         wrong = match codec::entry_from_bytes(value) {
             _ if index != expected => {
-                Some(format!("a gap: entry {expected} is missing, the next one is {index}"))
+                Some(format!("entry {expected} is missing (the next entry is {index})"))
             }
-            Err(error) => Some(format!("entries/{index} {error}")),
+            Err(error) => Some(format!("entries/{index}: {error}")),
             Ok(entry) if entry.log_id.index != index => {
-                Some(format!("entries/{index} holds entry {}", entry.log_id.index))
+                Some(format!("entries/{index} contains entry {}", entry.log_id.index))
             }
             Ok(entry) if last.is_some_and(|last| entry.log_id.leader_id < last.leader_id) => {
-                Some(format!("entries/{index} is of an older term than the one before it"))
+                Some(format!("entries/{index} has an older term than the previous entry"))
             }
             Ok(entry) => {
                 last = Some(entry.log_id);
@@ -102,7 +102,7 @@ pub(crate) fn check(
     let term = vote.map_or(0, |vote| vote.leader_id.term);
     if term < mark.vote_term {
         return Err(damage(format!(
-            "its vote is of term {term}, but a vote of term {} was given",
+            "the stored vote is for term {term}, but this node voted in term {}",
             mark.vote_term
         ))
         .into());
@@ -123,7 +123,7 @@ pub(crate) fn check_against_state(
         return Err(LogDamage {
             path: db.path().to_owned(),
             what: format!(
-                "it begins after {}, but the copy of the state has applied {}: what lies between is lost",
+                "it starts after {}, but the state database has applied {}; the entries in between are lost",
                 show(purged),
                 show(state.applied)
             ),
@@ -136,7 +136,7 @@ pub(crate) fn check_against_state(
     Err(LogDamage {
         path: db.path().to_owned(),
         what: format!(
-            "it ends at {}, but the copy of the state has applied {}: acknowledged entries are lost",
+            "it ends at {}, but the state database has applied {}; acknowledged entries are lost",
             show(last),
             show(state.applied)
         ),
@@ -148,7 +148,7 @@ pub(crate) fn decode(db: &LogDb, index: u64, value: &[u8]) -> Result<Entry, Disk
     let fail = |detail: String| DiskError::damaged(db.path(), format!("entries/{index}"), detail);
     let entry = codec::entry_from_bytes(value).map_err(|error| fail(error.to_string()))?;
     if entry.log_id.index != index {
-        return Err(fail(format!("it holds entry {}", entry.log_id.index)));
+        return Err(fail(format!("found entry {} instead", entry.log_id.index)));
     }
     Ok(entry)
 }

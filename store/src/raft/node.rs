@@ -75,7 +75,8 @@ impl<R: Replicated> Inner<R> {
     pub(crate) fn condemn(&self, what: &str) {
         self.mark(what);
         self.stop.because(format!(
-            "the log in {} is of no use: {what}; start this node with --rejoin, which sets the folder aside and fetches everything from the others",
+            "the Raft log in {} is unusable: {what}. Start this node with --rejoin to set its data aside \
+             and fetch a full copy from the other nodes",
             self.folder.root().display()
         ));
     }
@@ -83,7 +84,10 @@ impl<R: Replicated> Inner<R> {
     /// Marks the data folder, so that the node does not start with it again.
     pub(crate) fn mark(&self, what: &str) {
         if let Err(error) = self.folder.condemn(what) {
-            tracing::error!(event = "damage_not_marked", %error, "the data folder cannot be marked as damaged");
+            // Log reference: The node's data is unsafe to vote with, but the data directory could not be
+            // marked as damaged. **Do not start the node with this data.** Fix the disk and start the node
+            // with an empty data directory.
+            tracing::error!(event = "damage_not_marked", %error, "cannot mark the data directory as damaged");
         }
     }
 }
@@ -324,7 +328,7 @@ impl<R: Replicated> RaftNode<R> {
             .members
             .iter()
             .find(|member| member.voter && member.node.name == name)
-            .ok_or_else(|| format!("no voter is called `{name}`"))?;
+            .ok_or_else(|| format!("no voter is named `{name}`"))?;
         let transferred = self.inner.raft.trigger().transfer_leader(target.raft_id).await;
         transferred.map_err(|error| self.reason(&error))
     }
@@ -362,7 +366,9 @@ impl<R: Replicated> RaftNode<R> {
             task.abort();
         }
         if let Err(error) = self.inner.raft.shutdown().await {
-            tracing::warn!(event = "raft_ended_badly", %error, "Raft did not end well");
+            // Log reference: Raft reported an error at shutdown. Check the preceding errors in the log. If
+            // there are none and this recurs, report a bug.
+            tracing::warn!(event = "raft_ended_badly", %error, "Raft did not shut down cleanly");
         }
         let (log, copier) = (self.inner.log.clone(), self.inner.copier.clone());
         let closing = tokio::task::spawn_blocking(move || {
@@ -370,7 +376,9 @@ impl<R: Replicated> RaftNode<R> {
             log.close();
         });
         if let Err(error) = closing.await {
-            tracing::warn!(event = "databases_closed_badly", %error, "the databases did not close well");
+            // Log reference: The databases were not closed at shutdown, so the next start performs crash
+            // recovery. Report a bug.
+            tracing::warn!(event = "databases_closed_badly", %error, "the databases did not close cleanly");
         }
     }
 

@@ -33,7 +33,7 @@ pub(crate) fn read(data_dir: &Path, limits: &DiskLimits) -> Result<Option<Stoppe
     match std::fs::metadata(data_dir) {
         Ok(found) if found.is_dir() => {}
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            return Err(DiskError::system("opening the data folder", data_dir, &error));
+            return Err(DiskError::system("opening the data directory", data_dir, &error));
         }
         _ => return Ok(None),
     }

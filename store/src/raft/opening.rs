@@ -38,6 +38,7 @@ const LEADER_COMES: Duration = Duration::from_secs(10);
 const RAFT_ID_BITS: u32 = 53;
 
 /// Why the data folder of a node that was removed is marked as useless.
+/// This text is stored on disk and compared at startup, so it must not change.
 pub(crate) const REMOVED: &str = "this node was removed from the store";
 
 /// Everything that is open of a data folder.
@@ -63,7 +64,15 @@ pub(crate) async fn open<R: Replicated>(
         let opening = tokio::task::spawn_blocking(move || {
             if let Some(damage) = damage {
                 let aside = rocks::set_aside(&config.data_dir)?;
-                tracing::error!(event = "damage_set_aside", %damage, aside = %aside.display(), "damaged data is set aside; the node rejoins blank");
+                // Log reference: `--rejoin` moved damaged data to the directory shown in `aside`, and the
+                // node is fetching a full copy. Check the disk. When the node has caught up, delete that
+                // directory and remove the flag.
+                tracing::error!(
+                    event = "damage_set_aside",
+                    %damage,
+                    aside = %aside.display(),
+                    "damaged data was set aside; rejoining as an empty node"
+                );
             }
             open_once(&config, &holder, &stop, &disk_speed)
         });
@@ -115,10 +124,13 @@ fn patiently<T>(
             Err(DiskError::InUse { path }) if began.elapsed() < patience => {
                 if !said {
                     said = true;
+                    // Log reference: Another process is using the data directory, and this process waits up
+                    // to ten seconds for it to exit. This is expected just after `kill -9`. Otherwise, stop
+                    // the other process.
                     tracing::warn!(
                         event = "data_folder_in_use",
                         path = %path.display(),
-                        "another process has the data folder open: waiting {} s for it to end",
+                        "the data directory is in use by another process; waiting up to {} s for it to exit",
                         patience.as_secs()
                     );
                 }
@@ -178,13 +190,14 @@ fn open_once<R: Replicated>(
     state.flush()?;
     flushed.raise(mark.applied.as_ref());
     let side = holder.lock().unwrap_or_else(PoisonError::into_inner).side_record();
-    let copier = Copier::start(state, flushed, stop.clone(), side)
-        .map_err(|error| DiskError::system("starting the copier's thread", folder.root(), &error))?;
+    let copier = Copier::start(state, flushed, stop.clone(), side).map_err(|error| {
+        DiskError::system("starting the state database writer thread", folder.root(), &error)
+    })?;
     let applied = mark.applied.map_or(0, |id| id.index);
     tracing::info!(
         event = "data_folder_open",
         applied,
-        "the data folder {} is open",
+        "opened data directory {}",
         config.data_dir.display()
     );
     Ok(OpenedFolder { folder, raft_id, log: opened.store, copier, mark })
@@ -245,8 +258,9 @@ mod tests {
         let _other = open().unwrap();
         let refused = patiently(Duration::ZERO, &config, open).err().unwrap().to_string();
         let place = root.path().display();
-        let expected =
-            format!("a store node runs on the data folder {place} already: if it is store-1, stop it first;");
+        let expected = format!(
+            "data directory {place} is in use by a running store node. If that node is store-1, stop it"
+        );
         assert!(refused.starts_with(&expected) && refused.contains("`data`"), "{refused}");
     }
 }

@@ -54,6 +54,6 @@ async fn ask_within(channels: &NodeChannels, mut client: RaftClient<Channel>, li
     };
     match tokio::time::timeout(limit, client.probe(request)).await {
         Ok(answer) => answer.map(tonic::Response::into_inner),
-        Err(_) => Err(Status::deadline_exceeded("no answer")),
+        Err(_) => Err(Status::deadline_exceeded("no response")),
     }
 }

@@ -49,7 +49,7 @@ impl Reach {
             return;
         }
         let failures = channels.failures();
-        let why = |node: &NodeAddress| failures.get(&node.name).map_or("no answer", String::as_str);
+        let why = |node: &NodeAddress| failures.get(&node.name).map_or("no response", String::as_str);
         let (answering, all) = now.answering();
         let needed = all / 2 + 1;
         for (node, word) in words {
@@ -57,19 +57,24 @@ impl Reach {
             match word {
                 NodeNews::Went => tracing::warn!(
                     event = "node_silent",
-                    "{name} at {address} does not answer: {}; {answering} of {all} store nodes do, {needed} are needed",
+                    "{name} at {address} is unreachable: {}; {answering} of {all} store nodes are \
+                     reachable, quorum is {needed}",
                     why(&node)
                 ),
+                // Log reference: The leader has had no response from a store node for two seconds. The
+                // message repeats every minute until the node is reachable. Start the node, fix its network
+                // connectivity, or replace it (see docs/guides/maintenance.md).
                 NodeNews::StaysAway(span) => tracing::warn!(
                     event = "node_silent",
-                    "{name} at {address} has not answered for {} s: {}; {answering} of {all} store nodes do, {needed} are needed",
+                    "{name} at {address} has been unreachable for {} s: {}; {answering} of {all} store \
+                     nodes are reachable, quorum is {needed}",
                     span.as_secs(),
                     why(&node)
                 ),
                 NodeNews::Back(span) => {
                     tracing::info!(
                         event = "node_answers",
-                        "{name} at {address} answers again, after {} s",
+                        "{name} at {address} is reachable again after {} s",
                         span.as_secs()
                     );
                 }
@@ -131,14 +136,22 @@ impl Following {
         match self.judge(at, hears) {
             None => {}
             Some(NodeNews::Back(span)) => {
-                tracing::info!(event = "leader_back", "a store node leads again, after {} s", span.as_secs());
+                tracing::info!(
+                    event = "leader_back",
+                    "the store has a leader again after {} s",
+                    span.as_secs()
+                );
             }
             Some(NodeNews::Went | NodeNews::StaysAway(_)) => {
                 let silent = at.saturating_duration_since(self.heard.unwrap_or(at)).as_secs();
                 let why: Vec<String> =
                     channels.failures().iter().map(|(name, why)| format!("{name}: {why}")).collect();
-                let why = if why.is_empty() { "all others answer".to_owned() } else { why.join("; ") };
-                tracing::warn!(event = "no_leader", "no store node has led for {silent} s: {why}");
+                let why =
+                    if why.is_empty() { "all other nodes are reachable".to_owned() } else { why.join("; ") };
+                // Log reference: This node has no contact with a leader; the message repeats every minute and
+                // lists the unreachable nodes. Restore quorum as described in docs/guides/recovery.md. If all
+                // nodes are reachable, check disk latency and the Raft timing settings.
+                tracing::warn!(event = "no_leader", "no store leader for {silent} s: {why}");
             }
         }
     }

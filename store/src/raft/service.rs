@@ -53,7 +53,7 @@ impl<R: Replicated> RaftService<R> {
     fn slot(&self, gate: &Gate<R>, kind: StreamKind) -> Result<Slot, Status> {
         if self.inner.disk_speed.hangs() {
             let name = &self.inner.config.name;
-            return Err(Status::unavailable(format!("the disk of `{name}` does not answer")));
+            return Err(Status::unavailable(format!("the disk of `{name}` is not responding")));
         }
         let caller = gate.caller.identity().map_or("", |identity| identity.name());
         Ok(self.inner.slots.take(caller, kind))
@@ -69,19 +69,21 @@ struct Gate<R: Replicated> {
 impl<R: Replicated> Gate<R> {
     /// Checks a call of Raft itself.
     fn call(&self, call: Option<&v1::RaftCall>) -> Result<(), Status> {
-        let call =
-            call.ok_or_else(|| Status::invalid_argument("the call does not say what it is meant for"))?;
+        let call = call
+            .ok_or_else(|| Status::invalid_argument("the RPC does not identify its sender and recipient"))?;
         self.sender(&call.cluster, &call.from_name)?;
         let name = &self.inner.config.name;
         if call.to_raft_id != self.inner.raft_id {
             formation::called_in_vain(&self.inner, call);
             return Err(Status::failed_precondition(format!(
-                "`{name}` has another data folder than before: the call is for its earlier incarnation"
+                "the data directory of `{name}` has been replaced; the RPC is addressed to its previous \
+                 instance"
             )));
         }
         if !self.takes_part(&call.from_name) {
             return Err(Status::permission_denied(format!(
-                "`{}` is neither on the list of store nodes that `{name}` has nor a member: if it is one, list it in the file of `{name}`; otherwise stop it",
+                "`{}` is not a member known to `{name}`. If it belongs to the cluster, list it in the node \
+                 file of `{name}`; otherwise stop it",
                 call.from_name
             )));
         }
@@ -100,7 +102,7 @@ impl<R: Replicated> Gate<R> {
         let own = &self.inner.config;
         if cluster != own.cluster {
             return Err(Status::failed_precondition(format!(
-                "`{}` belongs to cluster `{}`, `{name}` to `{cluster}`",
+                "`{}` belongs to cluster `{}`, but `{name}` belongs to `{cluster}`",
                 own.name, own.cluster
             )));
         }
@@ -109,7 +111,7 @@ impl<R: Replicated> Gate<R> {
 }
 
 fn malformed(error: CodecError) -> Status {
-    Status::invalid_argument(format!("the message {error}"))
+    Status::invalid_argument(format!("invalid message: {error}"))
 }
 
 fn append_request(message: v1::RaftAppendRequest) -> Result<AppendEntriesRequest<Types>, CodecError> {
@@ -223,11 +225,9 @@ async fn heartbeat<R: Replicated>(
 /// The leader knows that this node had an entry on disk, and the entry is gone. The node must not vote with such a log.
 fn went_back<R: Replicated>(inner: &Inner<R>, acknowledged: Option<LogId>) -> Status {
     let upto = acknowledged.map_or(0, |id| id.index);
-    let what = format!(
-        "it lacks entries up to {upto}, which this node had acknowledged: an older copy was put in its place"
-    );
+    let what = format!("it is an older copy and is missing acknowledged entries up to {upto}");
     inner.condemn(&what);
-    Status::data_loss(format!("`{}` has lost what it had acknowledged", inner.config.name))
+    Status::data_loss(format!("`{}` has lost entries that it had acknowledged", inner.config.name))
 }
 
 type AppendAnswers = Pin<Box<dyn Stream<Item = Result<v1::RaftAppendAnswer, Status>> + Send>>;
@@ -370,7 +370,9 @@ impl<R: Replicated> RaftApi for RaftService<R> {
     ) -> Result<Response<v1::RaftJoinAnswer>, Status> {
         let gate = self.gate(&request)?;
         let message = request.into_inner();
-        let node = message.node.ok_or_else(|| Status::invalid_argument("the message names no node"))?;
+        let node = message
+            .node
+            .ok_or_else(|| Status::invalid_argument("the join request does not specify a node"))?;
         gate.sender(&message.cluster, &node.name)?;
         let outcome = join::step(&self.inner, &node, message.has_data).await;
         Ok(Response::new(v1::RaftJoinAnswer { outcome: Some(outcome) }))

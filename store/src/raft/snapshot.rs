@@ -136,7 +136,14 @@ impl Drop for Folder {
 /// Removes a folder that is not in use. If that fails, the next start removes it.
 pub(crate) fn remove(path: &Path) {
     if let Err(error) = fs::remove_dir_all(path) {
-        tracing::warn!(event = "folder_not_removed", path = %path.display(), %error, "an unused folder stays until the next start");
+        // Log reference: An unused subdirectory of the data directory could not be removed. The node retries
+        // at the next start. If this recurs, check the subdirectory's owner and the disk.
+        tracing::warn!(
+            event = "folder_not_removed",
+            path = %path.display(),
+            %error,
+            "cannot remove an unused directory; will retry at the next start"
+        );
     }
 }
 
@@ -145,7 +152,7 @@ pub(crate) fn remove(path: &Path) {
 pub(crate) enum LoadError {
     #[error(transparent)]
     Disk(#[from] DiskError),
-    #[error("the rows make no state machine: {0}")]
+    #[error("cannot rebuild the state machine from the stored rows: {0}")]
     Restore(#[from] RowError),
 }
 

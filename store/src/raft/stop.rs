@@ -25,7 +25,10 @@ impl Stop {
             if current.is_some() {
                 return false;
             }
-            tracing::error!(event = "store_stops", %reason, "the store node stops");
+            // Log reference: The node is shutting down after a fatal error, such as a full disk or damaged
+            // data. Fix the cause shown in `reason` and restart the node. If its data is damaged, start it
+            // with `--rejoin`.
+            tracing::error!(event = "store_stops", %reason, "the store node is shutting down");
             *current = Some(reason);
             true
         });

@@ -115,16 +115,20 @@ impl Stretch {
         if own > clock::NORMAL && known.said.is_none_or(|at| at.elapsed() > SAY_AGAIN_AFTER) {
             known.said = Some(Instant::now());
             let (write_ms, silence) = (known.own.as_millis(), self.timing.silence);
+            // Log reference: Disk writes are slow enough to delay the replacement of a failed leader. Move
+            // the data directory to a faster or dedicated disk.
             tracing::warn!(
                 event = "disk_slow",
-                "the disk of the data folder is slow: a write takes {write_ms} ms to be on disk for good, {} ms or less are needed. A leader that fails is replaced after {} ms instead of {} ms meanwhile: give the data folder a faster disk, or one of its own",
+                "the data directory's disk is slow: a synced write takes {write_ms} ms (expected at most \
+                 {} ms), so replacing a failed leader takes {} ms instead of {} ms. Move the data directory \
+                 to a faster or dedicated disk",
                 self.timing.write_allowed().as_millis(),
                 (silence * wanted / clock::NORMAL).as_millis(),
                 silence.as_millis(),
             );
         } else if own == clock::NORMAL && known.said.is_some_and(|at| at.elapsed() > FRESH) {
             known.said = None;
-            tracing::info!(event = "disk_fast_again", "the disk of the data folder is fast enough again");
+            tracing::info!(event = "disk_fast_again", "the data directory's disk is fast enough again");
         }
     }
 

@@ -123,7 +123,7 @@ async fn the_log_is_never_purged_beyond_what_the_state_copy_has_on_disk() {
         .store;
     let id = |index| LogId::new(CommittedLeaderId::new(1), index);
     let error = log.purge(id(5)).await.unwrap_err().to_string();
-    assert!(error.contains("the state on disk only covers what is before 0"), "{error}");
+    assert!(error.contains("the state on disk only covers entries before 0"), "{error}");
     flushed.raise(Some(&id(5)));
     log.purge(id(5)).await.unwrap();
     assert!(log.purge(id(6)).await.is_err());
@@ -173,7 +173,7 @@ async fn a_stream_of_appends_ends_when_nobody_waits_for_its_answers() {
     let requests = stream::once(async move {
         std::future::pending::<()>().await;
         drop(held);
-        unreachable!("it waits for ever")
+        unreachable!("it waits forever")
     });
     let option = RPCOption::new(Duration::from_secs(5));
     let answers = peer.stream_append(Box::pin(requests), option).await.unwrap();

@@ -56,7 +56,7 @@ impl Synced {
             biased;
             told = next.wait_for(|next| index < *next) => told.map(drop).map_err(io::Error::other),
             _ = stopping.wait_for(Option::is_some) => {
-                Err(io::Error::other(format!("the node stops before entry {index} is on disk")))
+                Err(io::Error::other(format!("shutting down before entry {index} was synced to disk")))
             }
         }
     }

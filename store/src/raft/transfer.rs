@@ -104,7 +104,7 @@ pub(crate) async fn receive(
 ) -> Result<Incoming, Status> {
     let mut number = 0_u64;
     let Part::Header(header) = next(&mut chunks, &mut number).await? else {
-        return Err(bad("it does not begin with a header"));
+        return Err(bad("missing header"));
     };
     check(header.call.as_ref())?;
     let vote = codec::vote_from(header.ballot.as_ref()).map_err(damaged)?;
@@ -116,11 +116,11 @@ pub(crate) async fn receive(
     // Each turn takes one chunk; the stream ends, fails, or falls silent.
     loop {
         match next(&mut chunks, &mut number).await? {
-            Part::Header(_) => return Err(bad("it has a second header")),
+            Part::Header(_) => return Err(bad("duplicate header")),
             Part::Rows(rows) => {
                 for row in &rows.rows {
                     if last_key.as_ref().is_some_and(|last| *last >= row.key) {
-                        return Err(bad("its rows are not in key order"));
+                        return Err(bad("rows are not in key order"));
                     }
                     last_key = Some(row.key.clone());
                     count += 1;
@@ -129,7 +129,7 @@ pub(crate) async fn receive(
                 filling = blocking(stop, move || filling.add(rows).map(|()| filling)).await?;
             }
             Part::End(end) if end.rows == count => return Ok(Incoming { vote, meta, filling }),
-            Part::End(end) => return Err(bad(&format!("it has {count} rows instead of {}", end.rows))),
+            Part::End(end) => return Err(bad(&format!("received {count} rows, expected {}", end.rows))),
         }
     }
 }
@@ -140,13 +140,13 @@ async fn next(
 ) -> Result<Part, Status> {
     let chunk = tokio::time::timeout(SILENCE, chunks.next())
         .await
-        .map_err(|_| Status::deadline_exceeded("no part of the snapshot came for 30 seconds"))?
-        .ok_or_else(|| bad("it ends early"))??;
+        .map_err(|_| Status::deadline_exceeded("no snapshot data received for 30 seconds"))?
+        .ok_or_else(|| bad("unexpected end of stream"))??;
     if chunk.format != CHUNK_FORMAT {
-        return Err(bad(&format!("chunk format {} is not {CHUNK_FORMAT}", chunk.format)));
+        return Err(bad(&format!("unsupported chunk format {}, expected {CHUNK_FORMAT}", chunk.format)));
     }
     if chunk.number != *number {
-        return Err(bad(&format!("chunk {} came instead of {number}", chunk.number)));
+        return Err(bad(&format!("received chunk {}, expected {number}", chunk.number)));
     }
     let computed = crc32fast::hash(&chunk.body);
     if chunk.checksum != computed {
@@ -154,15 +154,15 @@ async fn next(
     }
     *number += 1;
     let body = v1::RaftSnapshotBody::decode(chunk.body.as_slice()).map_err(|error| damaged(error.into()))?;
-    body.part.ok_or_else(|| bad("a chunk is empty"))
+    body.part.ok_or_else(|| bad("empty chunk"))
 }
 
 fn bad(detail: &str) -> Status {
-    Status::invalid_argument(format!("the snapshot is refused: {detail}"))
+    Status::invalid_argument(format!("snapshot rejected: {detail}"))
 }
 
 fn damaged(error: CodecError) -> Status {
-    Status::data_loss(format!("the snapshot is refused: a chunk {error}"))
+    Status::data_loss(format!("snapshot rejected: invalid chunk: {error}"))
 }
 
 /// Runs disk work on a thread of its own. A full disk stops the node, and so does a state that this program cannot
@@ -180,7 +180,8 @@ pub(crate) async fn blocking<T: Send + 'static, E: Into<LoadError> + Send + 'sta
             }
             LoadError::Restore(error) => {
                 let reason = format!(
-                    "the state that the leader sends cannot be read: {error}. Install the release that the other nodes run"
+                    "cannot read the leader's snapshot: {error}. Install the same release as on the other \
+                     nodes"
                 );
                 stop.because(reason.clone());
                 Err(Status::internal(reason))

@@ -92,15 +92,24 @@ fn tell_of_disk<R: Replicated>(inner: &Inner<R>, since: &mut Option<Instant>, ha
     match (hangs, *since) {
         (Some(span), None) => {
             *since = Some(Instant::now().checked_sub(span).unwrap_or_else(Instant::now));
+            // Log reference: Disk writes are hanging, so the node cannot be the leader or vote. Fix the
+            // storage. The node recovers without a restart.
             tracing::error!(
                 event = "disk_hangs",
                 %path, for_ms = span.as_millis(),
-                "the disk of the data folder hangs: it neither writes nor fails; this node neither leads nor votes until it answers"
+                "the data directory's disk is not responding; this node cannot be the leader or vote until \
+                 writes complete"
             );
         }
         (None, Some(at)) => {
             *since = None;
-            tracing::warn!(event = "disk_answers", %path, after_secs = at.elapsed().as_secs(), "the disk of the data folder answers again");
+            // Log reference: A disk that was hanging has recovered. Investigate the cause.
+            tracing::warn!(
+                event = "disk_answers",
+                %path,
+                after_secs = at.elapsed().as_secs(),
+                "the data directory's disk is responding again"
+            );
         }
         _ => {}
     }
@@ -115,7 +124,13 @@ async fn give_away<R: Replicated>(inner: &Inner<R>, now: &NodeMetrics) {
         .filter(|member| member.raft_id != inner.raft_id && member.voter && is_recent(member.heard_ago))
         .max_by_key(|member| member.matched);
     let Some(target) = target else { return };
-    tracing::warn!(event = "leadership_given_away", to = %target.node.name, "the leadership is given away, since this node's disk hangs");
+    // Log reference: The leader is transferring leadership because its disk is not responding. Fix the
+    // storage. The node recovers without a restart.
+    tracing::warn!(
+        event = "leadership_given_away",
+        to = %target.node.name,
+        "transferring leadership because this node's disk is not responding"
+    );
     // A node that stops needs no transfer.
     let _ = inner.raft.trigger().transfer_leader(target.raft_id).await;
 }
@@ -140,14 +155,14 @@ async fn settle_members<R: Replicated>(inner: &Inner<R>, now: &NodeMetrics, left
     let change = if is_joint {
         tracing::info!(
             event = "membership_completed",
-            "a change of store nodes that an earlier leader began is brought to its end"
+            "completing a membership change started by a previous leader"
         );
         ChangeMembers::AddVoterIds(BTreeSet::new())
     } else {
         for member in now.members.iter().filter(|member| left.contains(&member.raft_id)) {
             tracing::info!(
                 event = "old_incarnation_removed",
-                "{} votes: an earlier incarnation of it is removed",
+                "{} is a voter; removing its previous instance",
                 member.node.name
             );
         }

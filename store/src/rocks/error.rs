@@ -13,7 +13,11 @@ use nix::unistd::{Uid, User};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DiskError {
     /// No space is left on the device (or a quota is used up).
-    #[error("disk full: {doing} in {}: {detail}; free space on that file system and start the node again, nothing committed is lost", path.display())]
+    #[error(
+        "disk full: {doing} in {}: {detail}; free up space on that file system and restart the node. No \
+         committed data was lost",
+        path.display()
+    )]
     Full {
         /// What was being done.
         doing: &'static str,
@@ -23,7 +27,7 @@ pub enum DiskError {
         detail: String,
     },
     /// What is on disk is not what was written.
-    #[error("damage in {} at {key}: {detail}", path.display())]
+    #[error("damaged data in {} at {key}: {detail}", path.display())]
     Damaged {
         /// The folder.
         path: PathBuf,
@@ -33,7 +37,10 @@ pub enum DiskError {
         detail: String,
     },
     /// The folder was written by another version of this program.
-    #[error("{} has format {found}, this program reads format {wanted}: use the version that wrote it", path.display())]
+    #[error(
+        "{} has format {found}, but this binary reads format {wanted}; use the version that wrote it",
+        path.display()
+    )]
     Format {
         /// The folder.
         path: PathBuf,
@@ -43,7 +50,10 @@ pub enum DiskError {
         wanted: String,
     },
     /// The folder belongs to another node or cluster.
-    #[error("{} belongs to {found}, but the configuration says {wanted}: correct the configuration or the path", path.display())]
+    #[error(
+        "{} belongs to {found}, but the node file specifies {wanted}; correct the names or the path",
+        path.display()
+    )]
     Foreign {
         /// The folder.
         path: PathBuf,
@@ -53,14 +63,15 @@ pub enum DiskError {
         wanted: String,
     },
     /// Another process has the databases open.
-    #[error("a store node runs on the data folder {} already: stop it first", path.display())]
+    #[error("data directory {} is in use by a running store node; stop it first", path.display())]
     InUse {
         /// The data folder.
         path: PathBuf,
     },
     /// This process's user may not write there.
     #[error(
-        "the user {user} cannot write to {}: create the folder and make that user its owner, with all that is in it (as root: mkdir -p, chown -R), or start the node as the owner",
+        "user {user} cannot write to {}; create the directory and make that user its owner (as root: mkdir \
+         -p, chown -R), or run the node as the current owner",
         path.display()
     )]
     Denied {
@@ -142,7 +153,7 @@ fn user() -> String {
     let id = Uid::effective();
     match User::from_uid(id) {
         Ok(Some(user)) => format!("`{}`", user.name),
-        _ => format!("with the number {id}"),
+        _ => format!("ID {id}"),
     }
 }
 
@@ -163,7 +174,7 @@ mod tests {
         let denied = io::Error::from(io::ErrorKind::PermissionDenied);
         let said =
             DiskError::system("creating the folder", Path::new("/var/lib/leasehold"), &denied).to_string();
-        let begin = format!("the user {} cannot write to /var/lib/leasehold: ", user());
+        let begin = format!("user {} cannot write to /var/lib/leasehold; ", user());
         assert!(said.starts_with(&begin) && said.contains("chown"), "{said}");
     }
 }

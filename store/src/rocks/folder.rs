@@ -36,7 +36,7 @@ impl DataFolder {
     /// # Errors
     /// What the system says.
     pub fn open(root: &Path) -> Result<Self, DiskError> {
-        let fail = |error: io::Error| DiskError::system("opening the data folder", root, &error);
+        let fail = |error: io::Error| DiskError::system("opening the data directory", root, &error);
         make_private(root).map_err(fail)?;
         let folder = Self { root: root.to_owned(), next: AtomicU64::new(1) };
         for entry in fs::read_dir(root).map_err(fail)? {
@@ -53,7 +53,7 @@ impl DataFolder {
     /// # Errors
     /// What the system says about listing the folder.
     pub fn clean(&self) -> Result<(), DiskError> {
-        let fail = |error: io::Error| DiskError::system("listing the data folder", &self.root, &error);
+        let fail = |error: io::Error| DiskError::system("listing the data directory", &self.root, &error);
         let current = self.current_name()?;
         for entry in fs::read_dir(&self.root).map_err(fail)? {
             let entry = entry.map_err(fail)?;
@@ -62,7 +62,12 @@ impl DataFolder {
                 continue;
             }
             if let Err(error) = fs::remove_dir_all(entry.path()) {
-                tracing::warn!(event = "folder_not_removed", path = %entry.path().display(), %error, "an unused folder stays until the next start");
+                tracing::warn!(
+                    event = "folder_not_removed",
+                    path = %entry.path().display(),
+                    %error,
+                    "cannot remove an unused directory; will retry at the next start"
+                );
             }
         }
         Ok(())
@@ -111,7 +116,7 @@ impl DataFolder {
     /// # Errors
     /// What the system says. The former state folder is then still in use.
     pub fn switch_to(&self, state: &Path) -> Result<(), DiskError> {
-        let fail = |error: io::Error| DiskError::system("switching the state folder", &self.root, &error);
+        let fail = |error: io::Error| DiskError::system("switching the state directory", &self.root, &error);
         let name = state.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
         let draft = self.root.join("state.next");
         let mut file = File::create(&draft).map_err(fail)?;
@@ -130,7 +135,15 @@ impl DataFolder {
         });
         if let Err(error) = owned {
             let path = self.root.display();
-            tracing::warn!(event = "files_of_root", %path, %error, "some files may belong to root now: give them to the folder's owner");
+            // Log reference: A process running as root opened the data directory and could not restore the
+            // ownership of all files. Use `chown -R` to return them to the directory's owner.
+            tracing::warn!(
+                event = "files_of_root",
+                %path,
+                %error,
+                "some files may be owned by root; use `chown -R` to return them to the data directory's \
+                 owner"
+            );
         }
     }
 
@@ -140,7 +153,7 @@ impl DataFolder {
     /// What the system says.
     pub fn condemn(&self, why: &str) -> Result<(), DiskError> {
         let path = self.root.join(CONDEMNED);
-        let fail = |error: io::Error| DiskError::system("marking the data folder", &path, &error);
+        let fail = |error: io::Error| DiskError::system("marking the data directory", &path, &error);
         let mut file = File::create(&path).map_err(fail)?;
         file.write_all(why.as_bytes()).and_then(|()| file.sync_all()).map_err(fail)?;
         sync_folder(&self.root).map_err(fail)
@@ -156,9 +169,11 @@ impl DataFolder {
         let path = self.root.join(CURRENT);
         match fs::read_to_string(&path) {
             Ok(name) if name.starts_with("state-") && !name.contains('/') => Ok(Some(name)),
-            Ok(name) => Err(DiskError::damaged(&path, CURRENT, format!("{name:?} names no state folder"))),
+            Ok(name) => {
+                Err(DiskError::damaged(&path, CURRENT, format!("invalid state directory name {name:?}")))
+            }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(DiskError::system("reading the name of the state folder", &path, &error)),
+            Err(error) => Err(DiskError::system("reading the state directory name", &path, &error)),
         }
     }
 }
@@ -225,7 +240,7 @@ fn make_private(root: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
             return Err(io::Error::new(
                 error.kind(),
-                "this is a file, not a folder: name a folder of this node's own",
+                "the path is a file, not a directory; set `data` to a dedicated directory",
             ));
         }
         made => return made,
@@ -237,19 +252,30 @@ fn make_private(root: &Path) -> io::Result<()> {
     let path = root.display();
     if mode & STICKY != 0 {
         // All users share this folder, like /tmp. Its rights stay as they are, since others need them.
-        tracing::warn!(event = "data_folder_shared", %path, "the data folder is one that all users share: name a folder of this node's own");
+        // Log reference: The data directory is shared by all users, like `/tmp`. Set `data` to a dedicated
+        // directory.
+        tracing::warn!(
+            event = "data_folder_shared",
+            %path,
+            "the data directory is shared by all users; set `data` to a dedicated directory"
+        );
         return Ok(());
     }
     match fs::set_permissions(root, Permissions::from_mode(OWNER_ALONE)) {
+        // Log reference: The data directory contains a secret and was readable by other users, so the node
+        // changed its mode to 0700. No action is needed unless another tool resets the permissions.
         Ok(()) => tracing::warn!(
             event = "data_folder_closed",
             %path, was = format!("{mode:04o}"),
-            "other users could read the data folder, which holds a secret: it is its owner's alone from now on (0700)"
+            "the data directory contains a secret and was readable by other users; changed its mode to 0700"
         ),
+        // Log reference: The data directory is readable by other users, and the node cannot change its
+        // permissions. Make the node's user the owner and set mode 0700.
         Err(error) => tracing::warn!(
             event = "data_folder_readable",
             %path, %error,
-            "other users can read the data folder, which holds a secret: close it to them (chmod 0700)"
+            "the data directory contains a secret and is readable by other users; restrict it with `chmod \
+             0700`"
         ),
     }
     Ok(())
@@ -291,7 +317,7 @@ mod tests {
         let path = outside.path().join("file");
         fs::write(&path, "").unwrap();
         let error = DataFolder::open(&path).unwrap_err().to_string();
-        assert!(error.contains("a file, not a folder"), "{error}");
+        assert!(error.contains("a file, not a directory"), "{error}");
     }
 
     #[test]

@@ -51,7 +51,11 @@ pub(crate) fn open(
             let mut rest = db.raw_iterator_cf(rows);
             rest.seek_to_first();
             if rest.valid() {
-                return Err(DiskError::damaged(path, "meta/format", "rows are there but no format row"));
+                return Err(DiskError::damaged(
+                    path,
+                    "meta/format",
+                    "the database has data but no format marker",
+                ));
             }
             drop(rest);
             let mut synced = WriteOptions::default();
@@ -69,5 +73,5 @@ pub(crate) fn column<'a>(
     name: &str,
     path: &Path,
 ) -> Result<&'a rocksdb::ColumnFamily, DiskError> {
-    db.cf_handle(name).ok_or_else(|| DiskError::damaged(path, name, "the column is missing"))
+    db.cf_handle(name).ok_or_else(|| DiskError::damaged(path, name, "missing column family"))
 }

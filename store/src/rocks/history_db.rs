@@ -173,7 +173,7 @@ impl HistoryDb {
         rows.seek(from);
         while let Some((key, value)) = rows.item() {
             let (day, rest) =
-                key.split_first_chunk::<DAY_LEN>().ok_or_else(|| self.damaged("a key is cut"))?;
+                key.split_first_chunk::<DAY_LEN>().ok_or_else(|| self.damaged("truncated key"))?;
             if rest.starts_with(part) {
                 if !visit(key, value)? {
                     return Ok(());
@@ -243,7 +243,7 @@ impl HistoryDb {
             let at = u64::from(u32::from_be_bytes(*day)) * DAY_MS + u64::from(u32::from_be_bytes(*of_day));
             Some((at, u64::from_be_bytes(*index), u32::from_be_bytes(place.try_into().ok()?)))
         };
-        let (at_unix_ms, index, place) = parts().ok_or_else(|| self.damaged("a key is cut"))?;
+        let (at_unix_ms, index, place) = parts().ok_or_else(|| self.damaged("truncated key"))?;
         Ok(Change { at_unix_ms, index, place, ..self.decode(value)? })
     }
 
@@ -260,10 +260,10 @@ impl HistoryDb {
     }
 
     fn unread(&self, error: &rocksdb::Error) -> DiskError {
-        DiskError::rocks("reading the history", &self.path, error)
+        DiskError::rocks("reading the lease history", &self.path, error)
     }
 
     fn unwritten(&self, error: &rocksdb::Error) -> DiskError {
-        DiskError::rocks("writing the history", &self.path, error)
+        DiskError::rocks("writing the lease history", &self.path, error)
     }
 }

@@ -51,7 +51,7 @@ impl StateDb {
         let meta = format::column(&self.db, META, &self.path)?;
         self.db
             .get_cf(meta, MARK_KEY)
-            .map_err(|error| DiskError::rocks("reading the state's mark", &self.path, &error))
+            .map_err(|error| DiskError::rocks("reading the last applied log position", &self.path, &error))
     }
 
     /// Writes changed rows and their mark together, unsynced. Of rows with one key, the last one counts.
@@ -75,7 +75,7 @@ impl StateDb {
         writes.put_cf(meta, MARK_KEY, mark);
         self.db
             .write_opt(writes, &WriteOptions::default())
-            .map_err(|error| DiskError::rocks("writing the copy of the state", &self.path, &error))
+            .map_err(|error| DiskError::rocks("writing the state database", &self.path, &error))
     }
 
     /// Fills a database that is not in use yet (a snapshot being received): nothing is safe before [`Self::flush`].
@@ -100,7 +100,7 @@ impl StateDb {
     /// # Errors
     /// [`DiskError`].
     pub fn flush(&self) -> Result<(), DiskError> {
-        let fail = |error| DiskError::rocks("flushing the copy of the state", &self.path, &error);
+        let fail = |error| DiskError::rocks("flushing the state database", &self.path, &error);
         let columns =
             [format::column(&self.db, META, &self.path)?, format::column(&self.db, ROWS, &self.path)?];
         let mut wait = FlushOptions::default();
@@ -114,7 +114,7 @@ impl StateDb {
     /// # Errors
     /// [`DiskError`].
     pub fn checkpoint(&self, target: &Path) -> Result<(), DiskError> {
-        let fail = |error| DiskError::rocks("making a checkpoint of the state", target, &error);
+        let fail = |error| DiskError::rocks("creating a state database checkpoint", target, &error);
         Checkpoint::new(&self.db).map_err(fail)?.create_checkpoint(target).map_err(fail)
     }
 
@@ -139,7 +139,7 @@ impl StateDb {
     pub fn rows(&self) -> Result<impl Iterator<Item = Result<StoredRow, DiskError>>, DiskError> {
         let column = format::column(&self.db, ROWS, &self.path)?;
         Ok(self.db.iterator_cf_opt(column, options::read_once(), IteratorMode::Start).map(|row| {
-            row.map_err(|error| DiskError::rocks("reading the copy of the state", &self.path, &error))
+            row.map_err(|error| DiskError::rocks("reading the state database", &self.path, &error))
         }))
     }
 }

@@ -40,7 +40,7 @@ impl SyncedMarkFile {
     /// # Errors
     /// What the system says.
     pub fn open(path: &Path) -> Result<(Self, SyncedMark), DiskError> {
-        let fail = |error: io::Error| DiskError::system("opening the synced mark", path, &error);
+        let fail = |error: io::Error| DiskError::system("opening the sync marker", path, &error);
         let file = OpenOptions::new()
             .read(true)
             .write(true)
@@ -64,7 +64,7 @@ impl SyncedMarkFile {
     pub fn raise(&self, mark: SyncedMark) -> Result<(), DiskError> {
         self.file
             .write_all_at(&encode(mark), 0)
-            .map_err(|error| DiskError::system("writing the synced mark", &self.path, &error))
+            .map_err(|error| DiskError::system("writing the sync marker", &self.path, &error))
     }
 
     /// Writes the mark and syncs it: call before anything is taken away from the log.
@@ -75,7 +75,7 @@ impl SyncedMarkFile {
         self.raise(mark)?;
         self.file
             .sync_data()
-            .map_err(|error| DiskError::system("syncing the synced mark", &self.path, &error))
+            .map_err(|error| DiskError::system("flushing the sync marker", &self.path, &error))
     }
 }
 

@@ -32,10 +32,13 @@ pub enum HistoryError {
     #[error(transparent)]
     Disk(DiskError),
     /// The database is damaged.
-    #[error("{0}; move that folder away, and the node fetches the history from the others")]
+    #[error("{0}; move that directory aside so that the node fetches the lease history from the other nodes")]
     Damaged(DiskError),
     /// The secret for hashes.
-    #[error("{}, the `hash_key` of [history], cannot be used: {detail}; make one with `openssl rand -hex 32`", path.display())]
+    #[error(
+        "cannot use {} as `hash_key` under [history]: {detail}; generate a key with `openssl rand -hex 32`",
+        path.display()
+    )]
     Key {
         /// Its file.
         path: PathBuf,
@@ -107,7 +110,9 @@ impl History {
         let lines = config.lines.as_ref().map(LineWriter::new).transpose()?;
         let open = || {
             let made = DirBuilder::new().recursive(true).mode(0o700).create(&config.folder);
-            made.map_err(|error| DiskError::system("making the history's folder", &config.folder, &error))?;
+            made.map_err(|error| {
+                DiskError::system("creating the lease history directory", &config.folder, &error)
+            })?;
             let db = HistoryDb::open(&config.folder)?;
             Ok((db.mark()?, db))
         };
@@ -182,7 +187,9 @@ impl History {
     ) -> Result<(), String> {
         let folder = self.config.folder.display();
         if Space::of(&self.config.folder).is_some_and(Space::is_nearly_full) {
-            return Err(format!("the disk of {folder} is nearly full: free space there, or lower `keep`"));
+            return Err(format!(
+                "the disk containing {folder} is nearly full; free up space or lower `keep`"
+            ));
         }
         let mark = &mut known.mark;
         for prefix in changes.iter().filter_map(|change| change.holder.as_ref()?.prefix.as_ref()) {
@@ -199,8 +206,12 @@ impl History {
     }
 
     fn db(&self) -> Result<Arc<HistoryDb>, DiskError> {
-        let (path, detail) = (self.config.folder.clone(), "the node stops".to_owned());
-        locked(&self.db).clone().ok_or(DiskError::Other { doing: "using the history", path, detail })
+        let (path, detail) = (self.config.folder.clone(), "the node is shutting down".to_owned());
+        locked(&self.db).clone().ok_or(DiskError::Other {
+            doing: "accessing the lease history",
+            path,
+            detail,
+        })
     }
 }
 
@@ -266,10 +277,13 @@ impl SideRecord for History {
         match self.write(changes, outgoing, &mut known) {
             Ok(()) => *locked(&self.known) = Known { unwritten_why: None, ..known },
             Err(why) => {
-                let problem = format!("no history is written: {why}");
+                let problem = format!("cannot write the lease history: {why}");
                 let mut known = locked(&self.known);
                 known.is_whole = false;
                 if known.unwritten_why.replace(problem.clone()).is_none() {
+                    // Log reference: The node cannot write the lease history, usually because the disk is
+                    // nearly full. Free up space or lower `keep`. The node then fetches the missing records
+                    // from the other nodes.
                     tracing::error!(event = "history_not_written", "{problem}");
                 }
             }

@@ -45,12 +45,14 @@ impl History {
         };
         let written = write().map_err(|error| {
             format!(
-                "the history's lines cannot be written to {}: {error}; they wait on disk",
+                "cannot write lease history lines to {}: {error}; they are queued on disk",
                 lines.path().display()
             )
         });
         let before = std::mem::replace(&mut *locked(&self.lines_problem), written.clone().err());
         if let (Err(problem), None) = (&written, before) {
+            // Log reference: Lease history lines cannot be written to `file` or `syslog` and are queued on
+            // disk. Check the path, its permissions and the syslog service.
             tracing::error!(event = "history_lines_wait", "{problem}");
         }
         written.unwrap_or(false)

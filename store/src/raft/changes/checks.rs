@@ -23,7 +23,7 @@ impl<R: Replicated> Step<'_, R> {
     pub(super) fn member(&self, name: &str) -> Result<MemberMetrics, Unfinished> {
         self.named(name).into_iter().max_by_key(|member| member.voter).ok_or_else(|| {
             let all = names(self.now.members.iter());
-            Unfinished::Unknown(format!("there is no store node `{name}`; there are {all}"))
+            Unfinished::Unknown(format!("unknown store node `{name}`; the members are {all}"))
         })
     }
 
@@ -47,7 +47,8 @@ impl<R: Replicated> Step<'_, R> {
         }
         if self.was_removed(&node.name) {
             return Err(Unfinished::Refused(format!(
-                "{node} still has the data of a member that was removed: start it with --rejoin, or with an empty data folder"
+                "{node} still has the data of a removed member; start it with --rejoin or with an empty \
+                 data directory"
             )));
         }
         // A leader that failed may have begun to add it.
@@ -56,8 +57,9 @@ impl<R: Replicated> Step<'_, R> {
             return Ok(answer.raft_id);
         }
         Err(Unfinished::Refused(format!(
-            "{node} belongs to another cluster of this name. A node founds one if its file lists no member of this one. Stop \
-             it, empty its data folder, list {} under [[store.node]] in its file, and start it again",
+            "{node} belongs to another cluster with the same name. A node bootstraps a new cluster if its \
+             node file lists no existing member. Stop it, empty its data directory, list {} under \
+             [[store.node]] in its node file, and start it again",
             self.inner.config.name
         )))
     }
@@ -67,17 +69,22 @@ impl<R: Replicated> Step<'_, R> {
         let leader = &self.inner.config.name;
         let why = match probe::ask_at(&self.inner.channels, node).await {
             Err(status) => format!(
-                "{leader} does not reach {node}: {}. Check the name and the address, and start that node first",
+                "{leader} cannot reach {node}: {}. Check the name and address, and make sure that the node \
+                 is running",
                 reason_of(&status)
             ),
             Ok(answer) if answer.name != node.name => {
-                format!("{} answers at {}, not {}: check the address", answer.name, node.address, node.name)
+                format!(
+                    "found {} at {}, expected {}; check the address",
+                    answer.name, node.address, node.name
+                )
             }
             Ok(answer) if answer.address.is_empty() => {
-                format!("{node} runs an older release: upgrade it first")
+                format!("{node} is running an older release; upgrade it first")
             }
             Ok(answer) if answer.address != node.address => format!(
-                "{node} has the address {} in its own file: give that one, or correct the file and restart the node",
+                "{node} has the address {} in its node file; use that address, or correct the file and \
+                 restart the node",
                 answer.address
             ),
             Ok(answer) => return Ok(answer),
@@ -93,7 +100,7 @@ impl<R: Replicated> Step<'_, R> {
         let channels = &self.inner.channels;
         match probe::ask_at(channels, &channels.place(&member.node)).await {
             Ok(answer) if answer.raft_id == member.raft_id => Ok(()),
-            Ok(_) => Err("it has another data folder than before".into()),
+            Ok(_) => Err("its data directory has been replaced".into()),
             Err(status) => Err(reason_of(&status)),
         }
     }
@@ -103,11 +110,11 @@ impl<R: Replicated> Step<'_, R> {
         match self.reach(member).await {
             Ok(()) if member.is_caught_up() => Ok(()),
             Err(why) if !member.is_heard() => Err(Unfinished::Refused(format!(
-                "{name} does not answer: {why}. Start it, or run `leasehold admin nodes remove {name}`"
+                "{name} is unreachable: {why}. Start it, or run `leasehold admin nodes remove {name}`"
             ))),
             _ => Err(Unfinished::Waits(match (member.matched, member.lag_entries) {
-                (Some(_), Some(lag)) => format!("{name} lacks {lag} entries of the log"),
-                _ => format!("{name} is sent everything"),
+                (Some(_), Some(lag)) => format!("{name} is {lag} log entries behind"),
+                _ => format!("{name} is receiving a full copy of the data"),
             })),
         }
     }
@@ -116,7 +123,7 @@ impl<R: Replicated> Step<'_, R> {
         let name = &member.node.name;
         match self.reach(member).await {
             Ok(()) => Err(Unfinished::Refused(format!(
-                "{name} answers, and only a node that is lost can be replaced. Stop it first, or add the new node and then \
+                "cannot replace {name} while it is running. Stop it first, or add the new node and then \
                  remove {name}"
             ))),
             Err(_) => Ok(()),
@@ -134,7 +141,7 @@ impl<R: Replicated> Step<'_, R> {
         let voters: Vec<&MemberMetrics> = self.now.members.iter().filter(stays).filter(votes).collect();
         if voters.is_empty() {
             return Err(Unfinished::Refused(format!(
-                "{} is the only voter, and the store would end with it: add another node first, or promote a learner",
+                "{} is the only voter and cannot be removed; add another node or promote a learner first",
                 names(leaving.iter())
             )));
         }
@@ -155,11 +162,11 @@ impl<R: Replicated> Step<'_, R> {
         if ready.len() >= needed {
             Ok(ready)
         } else if ready.len() + late.len() >= needed {
-            Err(Unfinished::Waits(format!("the majority needs {} to catch up", names(late.iter()))))
+            Err(Unfinished::Waits(format!("{} must catch up to preserve quorum", names(late.iter()))))
         } else {
             Err(Unfinished::Refused(format!(
-                "the store would lose its majority: it would have {} voters and need {needed}, and {} cannot be reached. \
-                 Start, replace or remove what does not answer first",
+                "the store would lose quorum: it would have {} voters and need {needed}, but {} cannot be \
+                 reached. Start, replace or remove the unreachable nodes first",
                 voters.len(),
                 names(silent.iter())
             )))
@@ -183,12 +190,14 @@ pub(super) fn need_fitting_address(
 ) -> Result<(), Unfinished> {
     match others.iter().find(|other| is_loopback(&other.address) != is_loopback(&node.address)) {
         Some(other) if is_loopback(&node.address) => Err(Unfinished::Refused(format!(
-            "{} is a loopback address, which {other} cannot reach: give the node an address that all others reach",
+            "{} is a loopback address, which {other} cannot reach; use an address that all other nodes can \
+             reach",
             node.address
         ))),
         Some(NodeAddress { name, address }) if both_ways => Err(Unfinished::Refused(format!(
-            "{name} has the loopback address {address}, which {node} cannot reach. Change `listen` and its `address` in the \
-             file of {name}, restart it, and run `leasehold admin nodes move {name} ADDRESS` first"
+            "{name} has the loopback address {address}, which {node} cannot reach. First change `listen` \
+             and the node's `address` in the node file of {name}, restart it, and run `leasehold admin \
+             nodes move {name} ADDRESS`"
         ))),
         _ => Ok(()),
     }

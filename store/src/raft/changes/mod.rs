@@ -68,7 +68,7 @@ pub(super) async fn step<R: Replicated>(
 }
 
 fn under_way() -> Unfinished {
-    Unfinished::Waits("a change of the members is under way".into())
+    Unfinished::Waits("a membership change is in progress".into())
 }
 
 struct Step<'a, R: Replicated> {
@@ -82,7 +82,7 @@ impl<R: Replicated> Step<'_, R> {
     async fn take(&mut self, change: &Change) -> Result<(), Unfinished> {
         // A node that was elected during its own removal leads for a moment after it.
         if self.now.role != NodeRole::Leader || !self.now.is_voter() {
-            return Err(Unfinished::Undecided("this store node does not lead any more".into()));
+            return Err(Unfinished::Undecided("this store node has lost leadership".into()));
         }
         if !metrics::is_settled(&self.inner.raft) {
             return Err(under_way());
@@ -104,13 +104,14 @@ impl<R: Replicated> Step<'_, R> {
         let NodeAddress { name, address } = node;
         if self.named(name).iter().all(|member| member.raft_id != raft_id) {
             return Err(Unfinished::Refused(format!(
-                "another node is a member under the name {name}. If that one is lost, run `leasehold admin nodes replace {name} \
-                 {address}`. Otherwise give the new one another name"
+                "another member is already named {name}. If that member is lost, run `leasehold admin \
+                 nodes replace {name} {address}`. Otherwise choose another name for the new node"
             )));
         }
         if member.raft_id == raft_id && member.node != *node {
             return Err(Unfinished::Refused(format!(
-                "{name} is a member already, at {}. If it has moved, run `leasehold admin nodes move {name} {address}`",
+                "{name} is already a member at {}. If it has moved, run `leasehold admin nodes move {name} \
+                 {address}`",
                 member.node.address
             )));
         }
@@ -140,7 +141,7 @@ impl<R: Replicated> Step<'_, R> {
             if self.dry_run {
                 return Ok(());
             }
-            return Err(Unfinished::Undecided(format!("{name} has handed the leadership over")));
+            return Err(Unfinished::Undecided(format!("{name} has transferred leadership")));
         }
         self.set_voters(&[], &leaving).await
     }
@@ -153,7 +154,7 @@ impl<R: Replicated> Step<'_, R> {
         let raft_id = self.newcomer(node, name).await?;
         if node.name != name && self.named(&node.name).iter().any(|member| member.raft_id != raft_id) {
             return Err(Unfinished::Refused(format!(
-                "another node is a member under the name {}: give the new one another name",
+                "another member is already named {}; choose another name for the new node",
                 node.name
             )));
         }
@@ -163,14 +164,15 @@ impl<R: Replicated> Step<'_, R> {
         {
             if node.name != name {
                 return Err(Unfinished::Refused(format!(
-                    "{} votes already, so the store would have a node less. Give a new node with an empty data folder, or \
-                     run `leasehold admin nodes remove {name}`",
+                    "{} is already a voter, so the store would shrink by one node. Specify a new node with \
+                     an empty data directory, or run `leasehold admin nodes remove {name}`",
                     node.name
                 )));
             }
             if voter.node != *node {
                 return Err(Unfinished::Refused(format!(
-                    "{node} has the data of that member, and replaces nobody: run `leasehold admin nodes move {name} {}`",
+                    "{node} still has that member's data and is not a replacement; run `leasehold admin \
+                     nodes move {name} {}`",
                     node.address
                 )));
             }
@@ -185,7 +187,7 @@ impl<R: Replicated> Step<'_, R> {
         let is_recorded = |member: &&MemberMetrics| member.raft_id == raft_id && member.node == *node;
         let Some(successor) = self.now.members.iter().find(is_recorded).cloned() else {
             self.record(raft_id, node).await?;
-            return Err(Unfinished::Waits(format!("{} is sent everything", node.name)));
+            return Err(Unfinished::Waits(format!("{} is receiving a full copy of the data", node.name)));
         };
         if leaving.is_empty() {
             return Ok(());
@@ -205,8 +207,8 @@ impl<R: Replicated> Step<'_, R> {
         if self.answer_at(node).await?.raft_id != member.raft_id {
             let NodeAddress { name, address } = node;
             return Err(Unfinished::Refused(format!(
-                "{node} has another data folder than the member {name}. Start it with that member's folder. If that is lost, \
-                 run `leasehold admin nodes replace {name} {address}`"
+                "{node} is not using the data directory of member {name}. Start it with that directory or, \
+                 if the directory is lost, run `leasehold admin nodes replace {name} {address}`"
             )));
         }
         if member.node == *node { Ok(()) } else { self.record(member.raft_id, node).await }
@@ -219,7 +221,8 @@ impl<R: Replicated> Step<'_, R> {
         }
         if !member.voter {
             return Err(Unfinished::Refused(format!(
-                "{name} is a learner, and cannot lead: run `leasehold admin nodes promote {name}` first"
+                "{name} is a learner and cannot become the leader; run `leasehold admin nodes promote \
+                 {name}` first"
             )));
         }
         self.need_caught_up(&member).await?;
@@ -263,7 +266,10 @@ impl<R: Replicated> Step<'_, R> {
             let mut shown = self.inner.metrics.clone();
             let leads = async { shown.wait_for(|now| now.leader_id == Some(to.raft_id)).await.is_ok() };
             if tokio::time::timeout(clock::real(HANDOVER_TIMEOUT), leads).await != Ok(true) {
-                return Err(Unfinished::Undecided(format!("{} has not taken the leadership", to.node.name)));
+                return Err(Unfinished::Undecided(format!(
+                    "{} did not become the leader in time",
+                    to.node.name
+                )));
             }
         }
         self.changed = true;
