@@ -24,49 +24,115 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Write the certificates and files of a new site.
+    /// Create the certificates and configuration files for a new cluster.
     Init(init::InitCommand),
-    /// Take over another server's configuration, hosts and leases.
+    /// Import configuration, reservations and leases from Kea or ISC dhcpd.
     Import(import::ImportCommand),
-    /// Listen beside another server, answer nothing, and tell where Leasehold would answer otherwise.
+    /// Compare another DHCPv6 server's responses with Leasehold's.
+    ///
+    /// Reads the other server's traffic, live or from a capture file, and reports where Leasehold would have
+    /// responded differently. Nothing is sent to clients.
     Shadow(shadow::ShadowCommand),
-    /// Write the leases for another server, so that it can take over again.
+    /// Export leases to migrate back to Kea.
     Export(export::ExportCommand),
-    /// Run a node of the lease store.
+    /// Run a store node.
+    ///
+    /// Store nodes keep the leases and the network configuration on disk and replicate them with Raft. The
+    /// store needs a quorum to operate: two of three nodes, or three of five.
     Store(commands::store::StoreCommand),
-    /// Write the state of a store node that does not run into a file, to found the cluster anew from.
+    /// Export a stopped store node's data for disaster recovery.
+    ///
+    /// If quorum is permanently lost, export each surviving node and pass the export with the highest log
+    /// index to `leasehold store --restore`. To back up a running cluster, use `leasehold admin backup`.
     StoreExport(commands::store_export::StoreExportCommand),
-    /// Run a DHCPv6 frontend.
+    /// Run a frontend (the DHCPv6 server).
+    ///
+    /// A frontend serves clients from address ranges that the store has granted to it. It keeps serving
+    /// during a store outage, but cannot start serving without the store. On SIGTERM or SIGINT, it reports
+    /// its remaining leases and returns its ranges before it exits.
     Frontend(commands::NodeCommand),
-    /// Ask a frontend on this machine for how long it can go on without the store.
+    /// Show how long the local frontend can serve clients without the store.
+    ///
+    /// This command needs neither the store nor a certificate. Run it as root or as the frontend's user. It
+    /// shows these columns for each pool:
+    ///
+    /// `reserve`: how many new leases the frontend can assign without the store.
+    ///
+    /// `granted`: the number of addresses or prefixes in the frontend's ranges.
+    ///
+    /// `recent demand`, `lasts`: the number of new leases in the last ten minutes, and how long new clients
+    /// can be served at that rate.
+    ///
+    /// `autonomy left`, `autonomy`: how much longer the frontend may assign and extend leases without the
+    /// store, and the configured limit.
+    ///
+    /// `active leases`: the number of leases known to the frontend, counted once a minute.
+    ///
+    /// `max validity`: the longest time for which those leases can stay valid if autonomy runs out.
     FrontendStatus(commands::frontend_status::FrontendStatusCommand),
-    /// Start a cluster on loopback, let clients come, kill what serves, and judge.
+    /// Run a failover demo on this machine.
+    ///
+    /// Starts a cluster on loopback, kills processes while simulated clients request leases, and checks that
+    /// no address was assigned twice.
     Demo(demo::DemoCommand),
-    /// Measure one frontend with a three-node store behind it, on this machine.
+    /// Benchmark one frontend and a three-node store on this machine.
     Bench(bench::BenchCommand),
-    /// Check configuration files.
+    /// Validate configuration files or print the network file schema.
     Config(config::ConfigCommand),
-    /// Look into a running cluster, and change its network configuration.
+    /// Inspect and manage a running cluster.
+    ///
+    /// The cluster is selected by the first of these that is set: -c or --store, --context, the
+    /// LEASEHOLD_CONTEXT variable, `leasehold context use`, and /etc/leasehold/admin.toml.
     Admin(admin::AdminCommand),
-    /// Watch a running cluster on one screen.
+    /// Monitor a cluster in the terminal.
+    ///
+    /// The screen refreshes every second and shows rows that need attention in red. Press q to quit. The
+    /// viewer role is sufficient. The main columns are:
+    ///
+    /// `requests/s`, `replies/s`: valid client messages received and responses sent, averaged over 5 seconds.
+    ///
+    /// `p50`, `p99`: response time percentiles over the same period.
+    ///
+    /// `unreported`: lease updates that the store has not acknowledged yet.
+    ///
+    /// `reserve`: for the pool that would run out first without the store, the number of new leases that the
+    /// frontend could assign, the pool name, and how long they would last.
+    ///
+    /// `usage`, `in use`: addresses or prefixes that are leased, reserved or registered.
+    ///
+    /// `not granted`, `closed`: space that no frontend owns, and space that is temporarily unusable after a
+    /// frontend crash.
     Top(top::TopCommand),
-    /// Open a page in your browser that shows a running cluster, and acts on it.
+    /// Open the web console.
+    ///
+    /// Serves the console on 127.0.0.1 until you press Ctrl-C. The printed link grants the permissions of
+    /// your certificate, so do not share it. On a remote machine, forward the port with `ssh -L`.
     Console(admin::console::ConsoleCommand),
-    /// Give names to clusters, and choose the one that commands go to.
+    /// Save connection settings and switch between clusters.
+    ///
+    /// A context is a named admin profile. Contexts are stored in $XDG_CONFIG_HOME/leasehold, by default
+    /// ~/.config/leasehold.
     Context(context::ContextCommand),
-    /// Check this machine's nodes and the cluster, and say how to mend what is wrong.
+    /// Diagnose problems with local nodes and the cluster, and suggest fixes.
     Doctor(doctor::DoctorCommand),
-    /// Follow the delegated prefixes and their next hops, and keep a router's routes right.
+    /// Keep a router's routes in sync with delegated prefixes.
     Routes(routes::RoutesCommand),
-    /// Generate DHCPv6 clients, check every answer, measure.
+    /// Load-test a DHCPv6 server with simulated clients.
+    ///
+    /// Validates every response and reports throughput and latency.
     Load(load::LoadCommand),
-    /// Make, renew, revoke and rotate certificates.
+    /// Issue, renew, revoke and rotate certificates.
     Certs(certs::CertsCommand),
-    /// Print the completions for a shell.
+    /// Print a shell completion script.
+    ///
+    /// For bash, save the script as ~/.local/share/bash-completion/completions/leasehold. For zsh, save it as
+    /// `_leasehold` in a directory on `fpath`. For fish, save it as
+    /// ~/.config/fish/completions/leasehold.fish. The Leasehold packages already include these scripts.
     Completions(completion::CompletionsCommand),
-    /// Write the manual pages into a folder.
+    /// Generate man pages.
     Man {
-        /// The folder, such as /usr/local/share/man/man1.
+        /// Output directory, such as /usr/local/share/man/man1.
+        #[arg(value_name = "DIRECTORY")]
         folder: PathBuf,
     },
 }

@@ -27,9 +27,15 @@ pub enum ExitKind {
 }
 
 /// For `--help`: what each exit code means.
-pub const EXIT_CODES_HELP: &str = "Exit codes: 0 done; 1 other failure; 2 usage; 3 configuration error; 4 cannot \
-reach the store or the frontend; 5 refused by the store; 6 load: wrong answer or double promise; 7 status --check, \
-doctor, certs rotate: something needs a person";
+pub const EXIT_CODES_HELP: &str = "Exit codes:
+  0  Success
+  1  Other failure
+  2  Invalid command line
+  3  Invalid configuration
+  4  Store or frontend unavailable
+  5  Request refused by the store
+  6  Invalid response, duplicate assignment or no leases (load, demo)
+  7  Problems found (admin status --check, doctor, certs rotate)";
 
 /// A command's failure, in words for people.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -47,7 +47,7 @@ pub(crate) fn shown(text: impl Display) -> String {
 /// Like [`print`], to any writer.
 pub(crate) fn print_to(out: &mut impl Write, text: impl Display) -> Result<(), Failure> {
     writeln!(out, "{text}").and_then(|()| out.flush()).map_err(|error| match error.kind() {
-        ErrorKind::BrokenPipe => Failure::new(ExitKind::Unread, "nobody reads the output any more"),
+        ErrorKind::BrokenPipe => Failure::new(ExitKind::Unread, "standard output was closed"),
         _ => Failure::new(ExitKind::Other, format!("cannot write to standard output: {error}")),
     })
 }

@@ -14,16 +14,18 @@ use super::{Output, StoreArguments, backup, client, history, hosts, network, rec
 pub struct AdminCommand {
     #[command(flatten)]
     pub(super) store: StoreArguments,
-    /// How to print.
+    /// Output format.
     #[arg(long, global = true, value_enum, default_value_t = Output::Table)]
     pub(super) output: Output,
     #[command(flatten)]
     pub(super) filter: super::filter::RowFilter,
-    /// Ask again and again: every 2 s, or as in --watch=10s.
-    #[arg(long, global = true, value_name = "SPAN", value_parser = super::watch::parse_pause)]
+    /// Repeat the command every 2s, or at the given interval (--watch=10s).
+    ///
+    /// Works with commands that show current state, such as `status`, `pools` and `events`.
+    #[arg(long, global = true, value_name = "DURATION", value_parser = super::watch::parse_pause)]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "2s")]
     pub(super) watch: Option<Duration>,
-    /// Take what the node asked knows, which may be old; also answered without a quorum.
+    /// Read one node's local state, which may be out of date but needs no quorum.
     #[arg(long, global = true)]
     pub(super) stale: bool,
     #[command(subcommand)]
@@ -32,106 +34,191 @@ pub struct AdminCommand {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Action {
-    /// The cluster at a glance.
+    /// Show the leader, lease counts, relationship states and warnings.
+    ///
+    /// A relationship is a pair of frontends that act as one DHCP server. It is in one of these states (RFC
+    /// 8156):
+    ///
+    /// NORMAL: all of its frontends are serving clients.
+    ///
+    /// COMMUNICATIONS-INTERRUPTED: the store is receiving no heartbeat from one partner, which may still be
+    /// serving clients, or neither partner is serving.
+    ///
+    /// PARTNER-DOWN: one partner is serving. The other is drained, stopped or declared down, or has never
+    /// connected.
+    ///
+    /// RECOVER: one partner is starting up or shutting down.
+    ///
+    /// If the store has no quorum, add --stale.
     Status {
-        /// Print only what needs a person, and end with code 7 if anything does.
+        /// Print only problems, and exit with code 7 if there are any.
         #[arg(long)]
         check: bool,
     },
-    /// Who had an address, or what a client had; without either, all changes of a span of time.
+    /// Search the lease history by address, client or time.
+    ///
+    /// Given an address or --duid, lists the matching assignments. Given only times, lists every lease change
+    /// in that period.
     History(history::HistoryArguments),
-    /// Write the state of the cluster into a file, while it serves.
+    /// Back up a running cluster to a file.
+    ///
+    /// To restore a backup, use `leasehold store --restore`.
     Backup(backup::BackupArguments),
-    /// Leases, all or some.
+    /// List leases.
+    ///
+    /// ACTIVE leases are in use. EXPIRED, RELEASED and PENDING-FREE leases have ended, but cannot be
+    /// reassigned yet. ABANDONED and RESET leases were declined by the client or ended by an operator, and
+    /// cannot be reassigned yet either. FREE leases are available, and show the last client that had them.
     Leases(LeaseFilter),
-    /// The lease of an address, or of the delegated prefix that it lies in.
+    /// Show, end or quarantine a lease.
     #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
     Lease {
-        /// The address; a prefix may be written as it is listed.
+        /// Leased address, delegated prefix, or any address within a delegated prefix.
         #[arg(value_parser = parse_lease, required = true)]
         address: Option<Ipv6Addr>,
         #[command(subcommand)]
         action: Option<LeaseAction>,
     },
-    /// Addresses that clients chose themselves and registered (RFC 9686).
+    /// List self-generated addresses that clients have registered (RFC 9686).
     Registrations(RegistrationFilter),
-    /// Hosts with fixed addresses and prefixes: list, add, remove, import, export.
+    /// List or change host reservations.
     Hosts(Box<hosts::HostsCommand>),
-    /// The names of leases in the DNS, and their updates.
+    /// List DNS names and the status of their updates.
+    ///
+    /// The AAAA and PTR columns show the status of each update: `done`, `waiting`, `refused` by the DNS
+    /// server, or `taken` if the name is already in use.
     Names(super::names::NamesCommand),
-    /// Who owns which ranges.
+    /// List ranges and the frontends that own them.
+    ///
+    /// A range is a part of a pool that the store grants to one frontend, which then assigns leases from it.
     Ranges {
-        /// Of this pool only.
+        /// Show only ranges of this pool.
         #[arg(long)]
         pool: Option<String>,
     },
-    /// How pools stand: granted, closed and until when, free, leased.
+    /// Show pool usage.
+    ///
+    /// Sizes are in addresses, or in prefixes for a prefix pool. The main columns are:
+    ///
+    /// `granted`: space that the store has granted to frontends, whether leased or not.
+    ///
+    /// `not granted`: space that the store can still grant (`free` in JSON).
+    ///
+    /// `closed`, `reopens`: space that belonged to a crashed frontend, and when it can be used again.
+    ///
+    /// `reserve`: how many new leases each frontend could assign without the store. This is not counted for
+    /// pools larger than 65,536; use `leasehold frontend-status` for those.
+    ///
+    /// A pool is marked `shrinking` while it has leases beyond its new end.
     Pools,
-    /// Frontends and their sessions.
+    /// List frontends and their sessions.
+    ///
+    /// A frontend opens a new session each time it starts. A crashed session stays in the list until it has
+    /// fully expired. The main columns are:
+    ///
+    /// `epoch`: the session number.
+    ///
+    /// `session`: normally `current`. A session is `superseded` if the frontend has opened a newer one,
+    /// `terminated` if its process is known to have exited, and `ended` if its autonomy can no longer be
+    /// extended.
+    ///
+    /// `up`: whether the frontend is sending heartbeats and serving clients (`live` in JSON). A frontend that
+    /// is disconnected from the store may still be serving clients.
+    ///
+    /// `extended`: when the store last extended the session's autonomy.
+    ///
+    /// `ranges`, `closed`: the number of granted and closed ranges.
+    ///
+    /// `unreported`: lease updates that the store has not acknowledged yet.
+    ///
+    /// `sequence`, `acked index`: the last batch of updates that the store applied, and the last log index
+    /// that the frontend received.
+    ///
+    /// `network`, `version`: the versions of the frontend's network configuration and binary.
     Frontends,
-    /// Adds, retires or drains a frontend, or declares it down.
+    /// Add, drain, retire or remove a frontend, or declare it down.
     #[command(subcommand)]
     Frontend(FrontendAction),
-    /// What reconciliation found: one address of two clients, two addresses of one binding.
+    /// List lease conflicts.
+    ///
+    /// The kind `two-clients` means that one address was assigned to two clients. The kind `two-addresses`
+    /// means that one client IA was assigned two addresses.
     Conflicts {
-        /// Only those of a higher number.
+        /// Show only conflicts numbered higher than N.
         #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
         after: u64,
     },
-    /// What happened: states of relationships, full pools, changes of the leader, operators' acts.
+    /// List cluster events.
+    ///
+    /// Events include leader changes, relationship and link state changes, full or nearly full pools, and
+    /// operator actions. The store keeps the last 10,000.
     Events {
-        /// Only those of a higher number.
+        /// Show only events numbered higher than N.
         #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
         after: u64,
     },
-    /// Print each change of events, leases or pools, until Ctrl-C. It goes on through a change of the leader.
+    /// Stream events, lease changes or pool changes.
+    ///
+    /// Runs until you press Ctrl-C. If a store node fails, the stream resumes on another node. With --output
+    /// json, each line is one object.
     #[command(subcommand)]
     Follow(super::follow::Followed),
-    /// Who changed what, from where, and with which certificate.
+    /// Show the audit log.
+    ///
+    /// Each record shows who requested a change or a backup, from which address, with which certificate, and
+    /// the result. The store keeps the last 100,000 records. Requires the admin role.
     Audit {
-        /// Only records of a higher number.
+        /// Show only records numbered higher than N.
         #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
         after: u64,
     },
-    /// Has clients come: asks those that accepted Reconfigure and have a lease.
+    /// Send Reconfigure messages to clients.
+    ///
+    /// Makes clients refresh their leases or options immediately. Only clients that have a lease and accept
+    /// Reconfigure are contacted, and only on links with `reconfigure = true`.
     Reconfigure(reconfigure::ReconfigureCommand),
-    /// One client's messages, live: what came, what was decided, and why.
+    /// Trace one client's messages in real time.
+    ///
+    /// Shows each message that a frontend receives from the client, the link and classes selected for it, and
+    /// the response or the reason why none was sent. Times are in UTC. Up to eight traces can run at a time.
     Trace(trace::TraceArguments),
-    /// Store nodes: list, add, promote, remove, replace, move, lead.
+    /// List store nodes or change the store's membership.
+    ///
+    /// Membership commands are safe to run again if they are interrupted.
     Nodes {
         #[command(subcommand)]
         action: Option<super::members::NodeAction>,
     },
-    /// The network configuration, and its earlier versions.
+    /// Apply, show, compare or roll back the network configuration.
     #[command(subcommand)]
     Network(network::NetworkAction),
 }
 
 #[derive(Args, Debug)]
 pub(super) struct LeaseFilter {
-    /// Of this client: its DUID in hexadecimal, with colons, dashes or neither.
+    /// Show only this client (DUID in hex; colons or dashes are optional).
     #[arg(long, value_parser = client::parse_duid)]
     pub(super) duid: Option<Duid>,
-    /// On this link.
+    /// Show only leases on this link.
     #[arg(long)]
     pub(super) link: Option<String>,
-    /// From this pool.
+    /// Show only leases from this pool.
     #[arg(long)]
     pub(super) pool: Option<String>,
-    /// In this state.
+    /// Show only leases in this state.
     #[arg(long, value_enum)]
     pub(super) state: Option<StateFilter>,
-    /// List at most this number of leases.
+    /// Maximum number of leases to list.
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub(super) limit: u32,
 }
 
 #[derive(Args, Debug)]
 pub(super) struct RegistrationFilter {
-    /// Of this client: its DUID in hexadecimal, with colons, dashes or neither.
+    /// Show only this client (DUID in hex; colons or dashes are optional).
     #[arg(long, value_parser = client::parse_duid)]
     pub(super) duid: Option<Duid>,
-    /// On this link.
+    /// Show only registrations on this link.
     #[arg(long)]
     pub(super) link: Option<String>,
 }
@@ -152,13 +239,18 @@ pub(super) enum StateFilter {
 pub(super) enum LeaseAction {
     #[command(flatten)]
     Quarantine(super::quarantine::QuarantineAction),
-    /// End a lease, also if a frontend that never comes back holds it for ever. If its client still uses the address,
-    /// the address may get two owners.
+    /// Forcibly free a lease (risks a duplicate assignment).
+    ///
+    /// Ends the lease as if its client had released it. Use this for a lease that would otherwise never
+    /// become free, such as an infinite lease known to a frontend that is permanently lost.
+    ///
+    /// If the client is still using the address, the address may be assigned twice. `lease end` does not have
+    /// this risk.
     Free {
-        /// The address; a prefix may be written as it is listed.
+        /// Leased address or delegated prefix.
         #[arg(value_parser = parse_with_length)]
         address: (Ipv6Addr, u32),
-        /// Required: you have made sure that nobody uses the address.
+        /// Confirm that no client is using the address (required without a terminal).
         #[arg(long)]
         i_made_sure: bool,
     },
@@ -166,52 +258,76 @@ pub(super) enum LeaseAction {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum FrontendAction {
-    /// Name it in the network in force: under `auto` if there is that, else as the secondary wherever one is missing.
+    /// Add a frontend to the network configuration.
+    ///
+    /// If the configuration has an `[auto]` table, the frontend is added there. Otherwise it becomes the
+    /// secondary of every relationship that has none.
+    ///
+    /// Make the same change in your network file, or the next `network apply` will undo it.
     Add {
-        /// Its name, as in its certificate.
+        /// Frontend name, as in its certificate.
         frontend: String,
-        /// As the secondary of this relationship instead; may be repeated.
+        /// Add the frontend as the secondary of this relationship (repeatable).
         #[arg(long, value_name = "NAME")]
         relationship: Vec<String>,
     },
-    /// Drain it, wait until it has handed everything back, and take it out of the network in force.
+    /// Drain a frontend and remove it from the network configuration.
+    ///
+    /// Waits until the frontend has returned its ranges and reported its leases. You can then stop it. The
+    /// command fails unless another frontend is serving each of its links.
+    ///
+    /// Make the same change in your network file, or the next `network apply` will undo it.
     Retire {
-        /// Its name.
+        /// Frontend name.
         frontend: String,
-        /// Do not ask.
+        /// Do not ask for confirmation.
         #[arg(long)]
         yes: bool,
     },
-    /// Have it hand everything back and leave its clients to its partners; until `undrain`.
+    /// Take a frontend out of service for maintenance.
+    ///
+    /// The frontend returns its ranges, and its partners take over its clients. It stays drained, even across
+    /// restarts, until you run `undrain`.
     Drain {
-        /// Its name.
+        /// Frontend name.
         frontend: String,
     },
-    /// Let it serve again.
+    /// Return a drained frontend to service.
     Undrain {
-        /// Its name.
+        /// Frontend name.
         frontend: String,
     },
-    /// Say that it is down: its ranges open as soon as its last promises are over. If it lives and is only cut off, an
-    /// address may get two owners.
+    /// Declare a crashed frontend down, so that its ranges reopen sooner.
+    ///
+    /// The ranges reopen as soon as any leases that the frontend may not have reported have expired. The
+    /// command fails if the store is still receiving the frontend's heartbeats.
+    ///
+    /// If the frontend is still running and is only disconnected from the store, an address may be assigned
+    /// twice.
     DeclareDown {
-        /// Its name.
+        /// Frontend name.
         frontend: String,
-        /// Required: you have made sure that it does not run, or cannot reach any client.
+        /// Confirm that the frontend is stopped or cannot reach any client (required without a terminal).
         #[arg(long)]
         i_made_sure: bool,
     },
-    /// Say that it never comes back: declares it down, and has it forgotten. It must not be configured any more.
+    /// Remove a frontend that is permanently lost.
+    ///
+    /// Declares the frontend down, and deletes its sessions once they have fully expired. Remove it from the
+    /// network configuration first. For a working frontend, use `retire` instead.
+    ///
+    /// If the frontend is still running and is only disconnected from the store, an address may be assigned
+    /// twice.
     Remove {
-        /// Its name.
+        /// Frontend name.
         frontend: String,
-        /// Required: you have made sure that it does not run, or cannot reach any client.
+        /// Confirm that the frontend is stopped or cannot reach any client (required without a terminal).
         #[arg(long)]
         i_made_sure: bool,
     },
-    /// Take a declaration back, before anything followed from it.
+    /// Undo `declare-down`, if the store has not acted on it yet.
     WithdrawDown {
-        /// Its name.
+        /// Frontend name.
         frontend: String,
     },
 }
@@ -222,7 +338,7 @@ pub(super) fn parse_lease(text: &str) -> Result<Ipv6Addr, String> {
         Ok(prefix) => Ok(Ipv6Addr::from_bits(prefix.bits())),
         Err(_) => text.parse(),
     };
-    address.map_err(|_| "write an IPv6 address, or a prefix as `leases` lists it".to_owned())
+    address.map_err(|_| "expected an IPv6 address or prefix".to_owned())
 }
 
 /// An address, and the prefix length after it; 0 if there is none.

@@ -46,7 +46,7 @@ fn view(info: v1::AuditInfo) -> CallView {
 }
 
 fn words(views: &[CallView]) -> String {
-    let mut rows = table(["number", "when", "who", "from", "certificate", "call", "about", "result"]);
+    let mut rows = table(["number", "time", "user", "from", "certificate", "request", "subject", "result"]);
     for view in views {
         let who = view.role.as_ref().zip(view.name.as_ref()).map(|(role, name)| format!("{role} {name}"));
         // The last octets of a serial number tell certificates apart.

@@ -18,9 +18,11 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Arguments of `leasehold admin backup`.
 #[derive(Args, Debug)]
 pub(super) struct BackupArguments {
-    /// Where to write. An earlier backup there is replaced once the new one is checked.
+    /// Backup file.
+    ///
+    /// An existing backup is replaced only after the new one has been verified.
     pub(super) file: PathBuf,
-    /// Write nothing: check the backup that is in FILE. This needs no cluster.
+    /// Verify the backup in FILE instead of taking one (works offline).
     #[arg(long)]
     pub(super) check: bool,
 }
@@ -66,17 +68,17 @@ impl BackupArguments {
         let broke = |why: &str| {
             Failure::new(
                 ExitKind::Unreachable,
-                format!("the backup broke off, and nothing was written: {why}; try again"),
+                format!("backup interrupted: {why}; nothing was written, try again"),
             )
         };
         loop {
             let next = tokio::time::timeout(PIECE_TIMEOUT, pieces.message()).await;
-            let next = next.map_err(|_| broke("the store node sends nothing"))?;
+            let next = next.map_err(|_| broke("timed out waiting for the store node"))?;
             let Some(piece) = next.map_err(|status| broke(status.message()))? else { break };
             draft.append(&piece.octets)?;
             progress.inc(piece.octets.len() as u64);
         }
-        progress.set_message("are being checked");
+        progress.set_message("received, verifying");
         Ok(self.view(draft.keep_checked()?))
     }
 
@@ -97,8 +99,8 @@ pub(super) fn words(view: &BackupView) -> String {
     let BackupView { file, bytes, cluster, incarnation, applied_index, network_version, lease_records } =
         view;
     format!(
-        "{file} is sound ({}): cluster {cluster}, incarnation {incarnation}, as of log index {applied_index}, network version \
-         {network_version}, {lease_records} lease records",
+        "{file} is a valid backup ({}): cluster {cluster}, incarnation {incarnation}, as of log index \
+         {applied_index}, network version {network_version}, {lease_records} lease records",
         indicatif::HumanBytes(*bytes)
     )
 }

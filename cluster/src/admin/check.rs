@@ -8,22 +8,22 @@ use crate::output;
 /// Says that all is well; or prints the findings, and fails.
 pub(super) fn report(command: &AdminCommand, status: &StatusView) -> Result<String, Failure> {
     let found = findings(status);
-    let words = if found.is_empty() { "nothing needs a person".to_owned() } else { found.join("\n") };
+    let words = if found.is_empty() { "no problems found".to_owned() } else { found.join("\n") };
     let text = print(command, &JsonRecord(vec![("findings", found.clone().into())]), |_| words)?;
     if found.is_empty() {
         return Ok(text);
     }
     output::print(text)?;
-    Err(Failure::new(ExitKind::NeedsPerson, format!("findings that need a person: {}", found.len())))
+    Err(Failure::new(ExitKind::NeedsPerson, format!("problems found: {}", found.len())))
 }
 
 /// The findings, a sentence each.
 fn findings(status: &StatusView) -> Vec<String> {
     let mut found = Vec::new();
     if status.leader.is_none() {
-        found.push("no store node leads: bring a majority of them back".to_owned());
+        found.push("the store has no leader; bring enough store nodes back to restore quorum".to_owned());
     } else if status.network_version == 0 {
-        found.push("there is no network configuration: `leasehold admin network apply FILE`".to_owned());
+        found.push("there is no network configuration; run `leasehold admin network apply FILE`".to_owned());
     }
     // A frontend that recovers needs nobody, and only the leader knows states.
     let failed =
@@ -33,8 +33,7 @@ fn findings(status: &StatusView) -> Vec<String> {
     );
     if status.grants_held_until_ms.is_some() {
         found.push(
-            "the cluster was founded anew, and new clients wait: `leasehold admin status` says for how long"
-                .to_owned(),
+            "new clients are on hold after a restore; `leasehold admin status` shows for how long".to_owned(),
         );
     }
     found.extend(status.warnings.iter().cloned());

@@ -8,7 +8,7 @@ use crate::output;
 /// Asks whether to go on. Without a terminal, or with `yes`, it only prints the plan.
 pub(super) fn plan(plan: &str, yes: bool) -> Result<(), Failure> {
     match output::terminal().filter(|_| !yes) {
-        Some(terminal) => need_yes(&format!("{} Go on?", output::harmless(plan)), terminal),
+        Some(terminal) => need_yes(&format!("{} Continue?", output::harmless(plan)), terminal),
         None => {
             output::tell(plan);
             Ok(())

@@ -37,13 +37,13 @@ pub const LEADER_METADATA: &str = "leasehold-leader";
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AdminError {
     /// No node could be reached.
-    #[error("no store node answered:\n{}", tried.join("\n"))]
+    #[error("cannot reach any store node:\n{}", tried.join("\n"))]
     Unreachable {
         /// Each address with its reason.
         tried: Vec<String>,
     },
     /// Nodes were reached, but none could do it now.
-    #[error("no store node can do this now:\n{}", tried.join("\n"))]
+    #[error("the store is unavailable:\n{}", tried.join("\n"))]
     Unable {
         /// Each address with its reason.
         tried: Vec<String>,
@@ -221,7 +221,7 @@ impl StoreAccess {
         let mut any_reached = false;
         while let Some((address, named_by)) = next.pop_front() {
             let shown = match &named_by {
-                Some(by) => format!("  {address} (the leader's, in the store's own list, told by {by})"),
+                Some(by) => format!("  {address} (leader address reported by {by})"),
                 None => format!("  {address}"),
             };
             let client = match connected.take().map_or_else(|| self.client(&address), Ok) {
@@ -240,7 +240,9 @@ impl StoreAccess {
                     return Ok(answer.into_inner());
                 }
                 Ok(Err(status)) => status,
-                Err(_) => Status::deadline_exceeded(format!("no answer within {} s", CALL_TIMEOUT.as_secs())),
+                Err(_) => {
+                    Status::deadline_exceeded(format!("no response within {} s", CALL_TIMEOUT.as_secs()))
+                }
             };
             let leader = leader_of(&status);
             if leader.is_some() {
@@ -269,7 +271,9 @@ impl StoreAccess {
                 }
                 _ if status.code() == Code::Unimplemented => {
                     let message =
-                        "it runs an older release, which cannot do this: upgrade it first".to_owned();
+                        "the node runs an older release that does not support this request; upgrade it \
+                         first"
+                            .to_owned();
                     return Err(AdminError::Refused { address, message });
                 }
                 _ => return Err(AdminError::Refused { address, message: status.message().to_owned() }),

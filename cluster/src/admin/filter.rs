@@ -10,8 +10,10 @@ use crate::exit::{ExitKind, Failure};
 /// The conditions that a row must meet, all of them.
 #[derive(Args, Debug)]
 pub(super) struct RowFilter {
-    /// Of a list, only rows with FIELD=VALUE, FIELD!=VALUE or FIELD~PART; may be repeated. The fields are those of
-    /// --output json.
+    /// Show only rows that match FIELD=VALUE, FIELD!=VALUE or FIELD~SUBSTRING.
+    ///
+    /// Use the field names of --output json, with dots for nested fields. Values are case-insensitive. If the
+    /// option is repeated, a row must match every condition.
     #[arg(long = "filter", global = true, value_name = "CONDITION", value_parser = Condition::parse)]
     conditions: Vec<Condition>,
 }
@@ -64,7 +66,9 @@ impl Condition {
                 test,
                 value: value.trim().to_lowercase(),
             }),
-            _ => Err("write FIELD=VALUE, FIELD!=VALUE or FIELD~PART, as state=active".to_owned()),
+            _ => {
+                Err("expected FIELD=VALUE, FIELD!=VALUE or FIELD~SUBSTRING, such as state=active".to_owned())
+            }
         }
     }
 
@@ -75,7 +79,7 @@ impl Condition {
                 row.as_object().iter().flat_map(|row| row.keys()).map(|key| &**key).collect();
             let hint = did_you_mean(field, known.iter().copied());
             let message =
-                format!("--filter: this list has no field `{field}`{hint}\nIts fields: {}", known.join(", "));
+                format!("--filter: unknown field `{field}`{hint}\nAvailable fields: {}", known.join(", "));
             return Err(Failure::new(ExitKind::Usage, message));
         }
         let is = |spelling: &str| spelling == self.value;
@@ -142,7 +146,7 @@ mod tests {
         let failure = names(&["name=nobody", "stat=active"]).unwrap_err();
         assert_eq!(failure.kind, ExitKind::Usage);
         assert!(
-            failure.message.ends_with("`state`?\nIts fields: host, live, name, shares, state"),
+            failure.message.ends_with("`state`?\nAvailable fields: host, live, name, shares, state"),
             "{failure}"
         );
         for text in ["", "state", "=a", "state!a", "~a"] {

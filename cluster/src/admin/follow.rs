@@ -26,25 +26,25 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Followed {
-    /// Each event, once.
+    /// Print events as they occur.
     Events {
-        /// Begin after the event of this number; 0 = with the oldest that is kept [default: from now on].
+        /// Resume after event N, or use 0 to start at the oldest [default: new events only].
         #[arg(long, value_name = "N")]
         after: Option<u64>,
     },
-    /// Each lease that begins, is extended or ends, once.
+    /// Print leases as they are assigned, extended or ended.
     Leases {
-        /// Of this client: its DUID in hexadecimal, with colons, dashes or neither.
+        /// Show only this client (DUID in hex; colons or dashes are optional).
         #[arg(long, value_parser = client::parse_duid, conflicts_with = "address")]
         duid: Option<Duid>,
-        /// Of this address, or of the delegated prefix that it lies in.
+        /// Show only this address, or the delegated prefix that contains it.
         #[arg(long)]
         address: Option<Ipv6Addr>,
-        /// Begin after this revision, as JSON has it: 1.2345 [default: from now on].
+        /// Resume after this `revision` from the JSON output, such as 1.2345 [default: new changes only].
         #[arg(long, value_name = "REVISION", value_parser = parse_revision)]
         after: Option<v1::Revision>,
     },
-    /// All pools, and then each one that changes.
+    /// Print all pools, then print a pool again whenever it changes.
     Pools,
 }
 
@@ -53,7 +53,7 @@ fn parse_revision(text: &str) -> Result<v1::Revision, String> {
         let (incarnation, index) = text.split_once('.')?;
         Some(v1::Revision { incarnation: incarnation.parse().ok()?, index: index.parse().ok()? })
     };
-    read().ok_or_else(|| "write the `revision` of a line of JSON, as 1.2345".to_owned())
+    read().ok_or_else(|| "expected a `revision` from the JSON output, such as 1.2345".to_owned())
 }
 
 /// Whether the store has answered yet, and whether it is known to be away.
@@ -66,9 +66,9 @@ struct Contact {
 impl Contact {
     fn is_there(&mut self) {
         if !self.had {
-            output::tell("following; end with Ctrl-C");
+            output::tell("following changes; press Ctrl-C to stop");
         } else if self.is_lost {
-            output::tell("the store answers again");
+            output::tell("reconnected to the store");
         }
         (self.had, self.is_lost) = (true, false);
     }
@@ -151,7 +151,7 @@ async fn pools(command: &AdminCommand, access: &StoreAccess) -> Result<String, F
             let leases: String =
                 pool.leases.iter().map(|(state, count)| format!(", {count} {state}")).collect();
             let words = format!(
-                "{}  {} granted, {} closed, {} free{leases}",
+                "{}  {} granted, {} closed, {} not granted{leases}",
                 pool.pool, pool.granted, pool.closed, pool.free
             );
             print(command, &pool, &words)?;
@@ -195,7 +195,7 @@ fn print_lease(command: &AdminCommand, piece: &v1::LeasePiece, lease: &v1::HeldL
     let state = match valid_secs {
         _ if lease.ended => "ended".to_owned(),
         Some(secs) => format!("valid for {}", span_words(u64::from(secs) * 1000)),
-        None => "valid for ever".to_owned(),
+        None => "valid forever".to_owned(),
     };
     let words = format!("{}  {prefix}  {}  {duid}  {state}", moment::text(piece.unix_ms), lease.link);
     let record = JsonRecord(vec![

@@ -87,7 +87,7 @@ impl<P: Piece> Following<P> {
                 self.stream = None;
                 let after = self.after;
                 let opened = self.access.call(async |store| {
-                    let silent = || Status::deadline_exceeded("it is silent");
+                    let silent = || Status::deadline_exceeded("timed out waiting for a response");
                     let first = async {
                         let mut stream = P::watch(store, after).await?.into_inner();
                         let piece = stream.message().await?.ok_or_else(silent)?;

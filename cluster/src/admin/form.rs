@@ -7,12 +7,12 @@ use crate::exit::{ExitKind, Failure};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Output {
-    /// For people.
+    /// Human-readable text.
     #[value(alias = "human")]
     Table,
-    /// For programs; field names are stable.
+    /// JSON with stable field names.
     Json,
-    /// The same fields as YAML.
+    /// YAML with the same fields as JSON.
     Yaml,
 }
 

@@ -22,55 +22,65 @@ use crate::output;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum NodeAction {
-    /// Add a node that runs with an empty data folder. It is sent everything, and then it votes.
+    /// Add a store node.
+    ///
+    /// Start the new node with an empty data directory first. It joins as a learner, receives a copy of the
+    /// data, and becomes a voter once it has caught up.
     Add {
-        /// Its name, as in its certificate.
+        /// Node name, as in its certificate.
         name: String,
-        /// Where the others reach it, as in its own file.
+        /// Address of the new node (HOST:PORT), as in its node file.
         #[arg(value_parser = peer_address)]
         address: String,
-        /// Do not let it vote before `promote`.
+        /// Keep the node as a non-voting learner until you run `promote`.
         #[arg(long)]
         learner: bool,
     },
-    /// Let a learner vote, once it has caught up.
+    /// Promote a learner to a voter once it has caught up.
     Promote {
-        /// Its name.
+        /// Node name.
         name: String,
     },
-    /// Take a node out for good, whether it runs or not.
+    /// Remove a store node permanently.
+    ///
+    /// The node does not need to be running. If it is running, it shuts down. Its data directory cannot be
+    /// reused.
     Remove {
-        /// Its name.
+        /// Node name.
         name: String,
-        /// Do not ask.
+        /// Do not ask for confirmation.
         #[arg(long)]
         yes: bool,
     },
-    /// Put a node that runs with an empty data folder in the place of one that is lost.
+    /// Replace a failed store node.
+    ///
+    /// Start the new node with an empty data directory first. The old node's data directory cannot be reused.
     Replace {
-        /// The name of the node that is lost.
+        /// Name of the node to replace.
         name: String,
-        /// Where the others reach the new node, as in its own file.
+        /// Address of the new node (HOST:PORT), as in its node file.
         #[arg(value_parser = peer_address)]
         address: String,
-        /// The name of the new node, if it has another one.
+        /// Name of the new node [default: the old node's name].
         #[arg(long, value_name = "NAME")]
         with: Option<String>,
-        /// Do not ask.
+        /// Do not ask for confirmation.
         #[arg(long)]
         yes: bool,
     },
-    /// Record the new address of a node that runs there already, with its data folder.
+    /// Change the address of a store node.
+    ///
+    /// Start the node at the new address first, with its existing data directory.
     Move {
-        /// Its name.
+        /// Node name.
         name: String,
-        /// Its new address, as in its own file.
+        /// New address (HOST:PORT), as in the node file.
         #[arg(value_parser = peer_address)]
         address: String,
     },
-    /// Hand the leadership to a node.
+    /// Transfer leadership to a store node.
     Lead {
-        /// Its name.
+        /// Node name.
         name: String,
     },
 }
@@ -102,7 +112,10 @@ pub(super) async fn act(
                 complete(access, async |mut store| store.add_member(request.clone()).await).await?;
             if !learner {
                 let promoted = promote(access, name).await.map_err(|failure| Failure {
-                    message: format!("{failure}\n{name} stays a learner: repeat this command, or remove it"),
+                    message: format!(
+                        "{failure}\n{name} is still a learner; run this command again or remove the \
+                         node"
+                    ),
                     ..failure
                 })?;
                 change = v1::MemberChange { changed: change.changed || promoted.changed, ..promoted };
@@ -131,8 +144,8 @@ pub(super) async fn act(
             };
             if check(access, async |mut store| store.replace_member(request(true)).await).await?.changed {
                 let plan = format!(
-                    "{new_name} at {address} will be sent everything, and take the place of {name}. The old data folder of \
-                     {name} is of no use from then on."
+                    "{new_name} at {address} will receive a copy of the data and replace {name}. The old \
+                     data directory of {name} cannot be reused."
                 );
                 confirm::plan(&plan, *yes)?;
             }
@@ -156,8 +169,8 @@ pub(super) async fn act(
     }
     let view = ChangeView { node: name.clone(), done, changed, nodes, warnings };
     print(command, &view, |view| {
-        let already = if view.changed { "" } else { " already" };
-        format!("{} {}{already}\n{}", view.node, view.done, table::nodes(&view.nodes))
+        let already = if view.changed { "" } else { " (no change needed)" };
+        format!("{} {}{already}\n{}", view.node, table::done_label(&view.done), table::nodes(&view.nodes))
     })
 }
 
@@ -230,13 +243,13 @@ async fn call(
 /// What the removal of a node does.
 fn removal(name: &str, nodes: &[v1::StoreNodeInfo]) -> String {
     let leads = nodes.iter().any(|node| node.name == name && node.role == "leader");
-    let first = if leads { "hand the leadership over, " } else { "" };
+    let first = if leads { "transfer leadership, " } else { "" };
     let voters: Vec<_> = nodes.iter().filter(|node| node.name != name && node.role != "learner").collect();
     let spare = voters.iter().filter(|node| node.reachable).count().saturating_sub(voters.len() / 2 + 1);
     let names: Vec<&str> = voters.iter().map(|node| node.name.as_str()).collect();
     format!(
-        "{name} will {first}leave the store and stop. Its data folder is of no use from then on. These will vote: {}. {spare} \
-         more of them may fail.",
+        "{name} will {first}leave the store and shut down. Its data directory cannot be reused. Remaining \
+         voters: {}. The store can tolerate losing {spare} more of them.",
         names.join(", ")
     )
 }
@@ -244,7 +257,7 @@ fn removal(name: &str, nodes: &[v1::StoreNodeInfo]) -> String {
 /// A reminder if the profile lacks members. Frontends' files are then likely to lack them, too.
 fn unlisted(given: &[String], nodes: &[v1::StoreNodeInfo]) -> Option<String> {
     let all: Vec<&String> = nodes.iter().map(|node| &node.address).collect();
-    all.iter()
-        .any(|address| !given.contains(address))
-        .then(|| format!("write the members into the files of frontends and administrators: store = {all:?}"))
+    all.iter().any(|address| !given.contains(address)).then(|| {
+        format!("update the list of store nodes in frontend node files and admin profiles: store = {all:?}")
+    })
 }

@@ -85,7 +85,9 @@ pub fn run(command: AdminCommand) -> Result<(), Failure> {
         runtime.block_on(access.try_all());
     }
     for (address, why) in access.silent() {
-        output::tell(format_args!("warning: {address} was not reached, another store node was: {why}"));
+        output::tell(format_args!(
+            "warning: store node {address} is unreachable, so another node was used: {why}"
+        ));
     }
     Ok(())
 }
@@ -166,7 +168,8 @@ async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Fai
                 let request = v1::ListEventsRequest { after: *after - 1, stale };
                 let with_it = access.call(async |mut store| store.list_events(request).await).await?;
                 let hint = format!(
-                    "there is no event {after}: the numbers may have begun anew, as after a restore. `events` without --after shows all"
+                    "there is no event {after}; numbering may have restarted, for example after a \
+                     restore. Omit --after to list all events"
                 );
                 tell_if(with_it.events.is_empty(), Some(hint));
             }
@@ -185,7 +188,7 @@ async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Fai
         Action::Nodes { action: None } => {
             let request = v1::ListStoreNodesRequest { stale };
             let answer = access.call(async |mut store| store.list_store_nodes(request).await).await?;
-            let hint = "warning: the node that answered knows no leader, so its list may be out of date";
+            let hint = "warning: the responding node has no leader, so this list may be out of date";
             tell_if(answer.nodes.iter().all(|node| node.role != "leader"), Some(hint.to_owned()));
             print(command, &command.filter.kept(answer.nodes)?, |nodes| table::nodes(nodes))
         }

@@ -16,13 +16,13 @@ use crate::progress::Counter;
 
 #[derive(Args, Debug)]
 pub(super) struct NamesCommand {
-    /// Only those whose updates wait, were refused, or found the name taken.
+    /// Select only names whose updates are pending, were refused, or found the name in use.
     #[arg(long, global = true)]
     unfinished: bool,
-    /// Only this name, as pc.example.com.
+    /// Select only this DNS name, such as pc.example.com.
     #[arg(long, global = true)]
     name: Option<String>,
-    /// Only the name of this address.
+    /// Select only the DNS name of this address.
     #[arg(long, global = true)]
     address: Option<Ipv6Addr>,
     #[command(subcommand)]
@@ -37,9 +37,12 @@ impl NamesCommand {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Send the updates again: without a filter all of them, as after a zone was lost.
+    /// Resend DNS updates.
+    ///
+    /// Resends all updates unless you select some with --name, --address or --unfinished. Use this to
+    /// repopulate a zone that has lost its data.
     Repeat,
-    /// Give up removals that are not done. Their records stay in the DNS.
+    /// Cancel pending removals, leaving their records in the DNS.
     Forget,
 }
 
@@ -90,7 +93,7 @@ fn view(row: &v1::NameRow) -> NameView {
 }
 
 fn words(views: &[NameView]) -> String {
-    let mut rows = table(["name", "address", "duid", "to be", "AAAA", "PTR", "problem"]);
+    let mut rows = table(["name", "address", "duid", "action", "AAAA", "PTR", "problem"]);
     for view in views {
         let updates = [&view.forward, &view.reverse];
         let [forward, reverse] =
@@ -98,7 +101,7 @@ fn words(views: &[NameView]) -> String {
         let problem =
             updates.into_iter().flatten().find_map(|update| update.problem.as_deref()).unwrap_or("-");
         let address = view.address.map(|address| address.to_string()).unwrap_or_default();
-        let aim = if view.removing { "removed" } else { "added" }.to_owned();
+        let aim = if view.removing { "remove" } else { "add" }.to_owned();
         rows.add_row([
             harmless(&view.name),
             address,
@@ -137,7 +140,7 @@ pub(super) async fn act(
     };
     drop(counter);
     for v1::ZoneUpdate { zone, problem, .. } in zones {
-        output::tell(harmless(&format!("warning: the updates of zone {zone} wait: {problem}")));
+        output::tell(harmless(&format!("warning: updates to zone {zone} are pending: {problem}")));
     }
     let Some(action) = &names.action else {
         return print(command, &command.filter.kept(rows.iter().map(view))?, |views| words(views));
@@ -151,6 +154,6 @@ pub(super) async fn act(
             u64::from(access.call(async |mut store| store.repeat_names(order.clone()).await).await?.changed);
         counter.set(changed);
     }
-    let what = if forget { "Removals given up" } else { "Names whose updates are sent again" };
+    let what = if forget { "Removals cancelled" } else { "DNS names queued for update" };
     print(command, &Changed { changed }, |done| format!("{what}: {}", done.changed))
 }

@@ -8,8 +8,8 @@ use crate::output;
 pub(super) fn need_confirmation(command: &AdminCommand) -> Result<(), Failure> {
     let cut_off = |frontend: &str| {
         format!(
-            "If `{frontend}` still runs and is only cut off from the store, an address may get two owners. Make sure \
-             that it does not run, or reaches no client"
+            "If `{frontend}` is still running and is only disconnected from the store, an address may be \
+             assigned twice. Make sure that the frontend is stopped or cannot reach any client"
         )
     };
     let (effect, risk) = match &command.action {
@@ -17,25 +17,29 @@ pub(super) fn need_confirmation(command: &AdminCommand) -> Result<(), Failure> {
             action: Some(LeaseAction::Free { address: (address, _), i_made_sure: false }),
             ..
         } => (
-            format!("ends the lease of {address}, so that another client can get it"),
+            format!("free {address} for assignment to another client"),
             format!(
-                "If a client still uses {address}, the address may get two owners. Make sure that nobody uses it"
+                "If a client is still using {address}, the address may be assigned twice. Make sure that \
+                 it is not in use"
             ),
         ),
         Action::Frontend(FrontendAction::DeclareDown { frontend, i_made_sure: false }) => (
-            format!("declares `{frontend}` down: its ranges open as soon as its last promises are over"),
+            format!(
+                "declare `{frontend}` down and reopen its ranges once any unreported leases have \
+                 expired"
+            ),
             cut_off(frontend),
         ),
         Action::Frontend(FrontendAction::Remove { frontend, i_made_sure: false }) => (
-            format!("declares `{frontend}` down, and has it forgotten once its last promises are over"),
+            format!("declare `{frontend}` down and delete its sessions once they have fully expired"),
             cut_off(frontend),
         ),
         _ => return Ok(()),
     };
-    let effect = output::harmless(&format!("With {}, this {effect}.", command.store.source()?));
+    let effect = output::harmless(&format!("Using {}, this command will {effect}.", command.store.source()?));
     let risk = output::harmless(&risk);
     let Some(terminal) = output::terminal() else {
-        let message = format!("Nothing was changed. {effect} {risk}, and then add --i-made-sure.");
+        let message = format!("Nothing was changed. {effect} {risk}, then add --i-made-sure.");
         return Err(Failure::new(ExitKind::Usage, message));
     };
     confirm::need_yes(&format!("{effect}\n{risk}.\nHave you made sure?"), terminal)

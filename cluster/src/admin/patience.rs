@@ -20,7 +20,7 @@ pub(super) async fn through_elections<T>(
     loop {
         match call().await {
             Err(AdminError::Unable { .. }) if !waiting.has_outlasted_an_election() => {
-                waiting.pause("the store elects a leader").await;
+                waiting.pause("waiting for the store to elect a leader").await;
             }
             answer => return answer,
         }
@@ -43,7 +43,7 @@ impl Waiting {
         if self.began.elapsed() > WAIT_MAX {
             let minutes = WAIT_MAX.as_secs() / 60;
             let message =
-                format!("not complete after {minutes} minutes: {reason}. Repeat the command to go on");
+                format!("timed out after {minutes} minutes: {reason}. Run the command again to continue");
             return Err(Failure::new(ExitKind::Other, message));
         }
         self.pause(reason).await;

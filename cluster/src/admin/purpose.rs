@@ -47,12 +47,13 @@ impl Purpose {
     /// Refuses `--watch` and `--filter` where they mean nothing, before anything is done.
     pub(super) fn check(self, command: &AdminCommand) -> Result<(), Failure> {
         let wrong = if command.watch.is_some() && !matches!(self, Self::Lists | Self::Shows) {
-            "--watch is for commands that show how things stand, such as `status`, `pools` and `events`"
+            "--watch works only with commands that show current state, such as `status`, `pools` and \
+             `events`"
         } else if !command.filter.is_empty() && !matches!(self, Self::Lists | Self::ListsInPieces) {
-            "--filter is for commands that print a list, such as `leases`, `pools` and `events`"
+            "--filter works only with commands that print a list, such as `leases`, `pools` and `events`"
         } else {
             return Ok(());
         };
-        Err(Failure::new(ExitKind::Usage, format!("{wrong}: leave it out")))
+        Err(Failure::new(ExitKind::Usage, format!("{wrong}; remove the option")))
     }
 }

@@ -13,25 +13,27 @@ use crate::exit::Failure;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum QuarantineAction {
-    /// Take a lease from its client, who gets another one at its next Renew. Others get the address only after the
-    /// client's lifetime.
+    /// End a lease.
+    ///
+    /// The client is assigned a different lease at its next Renew. The address is not reassigned until the
+    /// old lease's lifetime has expired, but its DNS records and route are removed immediately.
     End {
-        /// The address; a prefix may be written as it is listed.
+        /// Leased address or delegated prefix.
         #[arg(value_parser = parse_lease)]
         address: Ipv6Addr,
     },
-    /// End a lease, and give its address to nobody for a while.
+    /// End a lease and keep its address out of use for a time.
     Quarantine {
-        /// The address; a prefix may be written as it is listed.
+        /// Leased address or delegated prefix.
         #[arg(value_parser = parse_lease)]
         address: Ipv6Addr,
-        /// For how long, as 7d, or `ever` [default: the pool's decline_quarantine].
-        #[arg(long = "for", value_name = "SPAN", value_parser = parse_for)]
+        /// Length of the quarantine, such as 7d, or `ever` [default: the pool's decline_quarantine].
+        #[arg(long = "for", value_name = "DURATION", value_parser = parse_for)]
         for_ms: Option<u64>,
     },
-    /// End the quarantine of an address, also of one that a client declined.
+    /// Release a quarantined or declined address from quarantine.
     Unquarantine {
-        /// The address; a prefix may be written as it is listed.
+        /// Leased address or delegated prefix.
         #[arg(value_parser = parse_lease)]
         address: Ipv6Addr,
     },
@@ -42,7 +44,10 @@ pub(super) fn parse_for(text: &str) -> Result<u64, String> {
         return Ok(u64::MAX);
     }
     match u64::try_from(parse_span(text)?.as_millis()) {
-        Ok(0) => Err("a quarantine lasts longer than 0. `lease end` ends a lease without one".to_owned()),
+        Ok(0) => {
+            Err("the duration must be greater than 0; to end a lease without quarantine, use `lease end`"
+                .to_owned())
+        }
         millis => Ok(millis.unwrap_or(u64::MAX)),
     }
 }

@@ -15,7 +15,7 @@ use super::view::ReconfigureView;
 pub(super) struct ReconfigureCommand {
     #[command(flatten)]
     whom: WhomArgs,
-    /// What they are to send.
+    /// Message that the clients should send in response.
     #[arg(long, value_enum)]
     message: Message,
 }
@@ -23,27 +23,29 @@ pub(super) struct ReconfigureCommand {
 #[derive(Args, Debug)]
 #[group(required = true, multiple = false)]
 struct WhomArgs {
-    /// This client: its DUID in hexadecimal, with colons, dashes or neither.
+    /// Reconfigure this client (DUID in hex; colons or dashes are optional).
     #[arg(long, value_parser = super::client::parse_duid)]
     duid: Option<Duid>,
-    /// All on this link.
+    /// Reconfigure all clients on this link.
     #[arg(long)]
     link: Option<String>,
-    /// All with a lease of this pool.
+    /// Reconfigure all clients with a lease from this pool.
+    ///
+    /// Under `[auto]`, specify one part of the pool, such as lan#0.
     #[arg(long)]
     pool: Option<String>,
-    /// All of them.
+    /// Reconfigure all clients.
     #[arg(long)]
     all: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Message {
-    /// Leases are extended, options given anew.
+    /// Extend leases and refresh options.
     Renew = v1::ReconfigureMessage::Renew as isize,
-    /// The same of any server.
+    /// Like renew, but any server may respond.
     Rebind = v1::ReconfigureMessage::Rebind as isize,
-    /// Options only.
+    /// Refresh options only.
     InformationRequest = v1::ReconfigureMessage::InformationRequest as isize,
 }
 

@@ -65,13 +65,13 @@ pub(super) async fn list(
 
 /// The registrations as a table for people.
 pub(super) fn table(views: &[RegistrationView]) -> String {
-    let mut rows = tables::table(["address", "link", "duid", "valid for", "frontend"]);
+    let mut rows = tables::table(["address", "link", "duid", "expires in", "frontend"]);
     for view in views {
         rows.add_row([
             or_dash(view.address.map(|address| address.to_string()).as_ref()),
             view.link.clone(),
             view.duid.clone(),
-            if view.valid_until_ms == u64::MAX { "ever".to_owned() } else { span_words(view.valid_for_ms) },
+            if view.valid_until_ms == u64::MAX { "never".to_owned() } else { span_words(view.valid_for_ms) },
             or_dash(view.frontend.as_ref()),
         ]);
     }

@@ -15,28 +15,29 @@ use crate::output;
 
 #[derive(Args, Debug)]
 pub(crate) struct StoreArguments {
-    /// Profile with [admin] and [tls], instead of --store and certificates [default: that of the context, or /etc/leasehold/admin.toml].
+    /// Admin profile with the store addresses and certificates [default: the current context, or
+    /// /etc/leasehold/admin.toml].
     #[arg(short = 'c', long, global = true, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// The cluster of this context [default: LEASEHOLD_CONTEXT, or what `leasehold context use` chose].
+    /// Context to use [default: LEASEHOLD_CONTEXT, or the one set by `leasehold context use`].
     #[arg(long, global = true, value_name = "NAME")]
     context: Option<String>,
-    /// A store node, as store-1:7547; may be repeated.
+    /// Store node to connect to instead of using a profile, such as store-1:7547 (repeatable).
     #[arg(long, global = true, value_name = "ADDR:PORT", conflicts_with = "config", value_parser = peer_address)]
     store: Vec<String>,
-    /// File with the cluster's authority.
+    /// CA certificate, for use with --store.
     #[arg(long, global = true, value_name = "FILE", conflicts_with = "config")]
     ca: Option<PathBuf>,
-    /// File with the administrator's certificate.
+    /// Client certificate, for use with --store.
     #[arg(long, global = true, value_name = "FILE", conflicts_with = "config")]
     cert: Option<PathBuf>,
-    /// File with its private key.
+    /// Private key of the client certificate.
     #[arg(long, global = true, value_name = "FILE", conflicts_with = "config")]
     key: Option<PathBuf>,
-    /// File with the authority's revocation list.
+    /// Certificate revocation list, for use with --store.
     #[arg(long, global = true, value_name = "FILE", conflicts_with = "config")]
     crl: Option<PathBuf>,
-    /// Plain text; loopback addresses only.
+    /// Connect without TLS (loopback addresses only).
     #[arg(long, global = true, conflicts_with_all = ["config", "ca", "cert", "key", "crl"])]
     insecure_loopback: bool,
     /// Found once, so that a question names the cluster that is acted on, even if the context changes meanwhile.
@@ -84,7 +85,7 @@ impl StoreArguments {
             Ok(match (self.given_source(), &self.context) {
                 (Some(given), None) => given,
                 (Some(given), Some(name)) => {
-                    let message = format!("{given} and context {name} may be two clusters: name only one");
+                    let message = format!("cannot use both {given} and context {name}; specify only one");
                     return Err(Failure::new(ExitKind::Usage, message));
                 }
                 (None, Some(name)) => ProfileSource::Context(name.clone()),
@@ -113,8 +114,8 @@ impl StoreArguments {
             ProfileSource::Context(name) => Contexts::of_user()?.profile(name)?,
             ProfileSource::Options(store) if store.is_empty() => {
                 return Err(usage(
-                    "no store node is known: give --store ADDR:PORT, or a profile with -c FILE, or choose a context \
-                     with `leasehold context use NAME`"
+                    "no cluster specified; pass -c FILE or --store ADDR:PORT, or select a context with \
+                     `leasehold context use NAME`"
                         .into(),
                 ));
             }
@@ -128,20 +129,24 @@ impl StoreArguments {
     fn security(&self) -> Result<SecurityConfig, String> {
         if self.insecure_loopback {
             return match self.store.iter().find(|address| !is_loopback(address)) {
-                Some(address) => Err(format!(
-                    "`{address}` is not a loopback address, and --insecure-loopback allows no other"
-                )),
+                Some(address) => {
+                    Err(format!("`{address}` is not a loopback address, which --insecure-loopback requires"))
+                }
                 None => Ok(SecurityConfig::InsecureLoopback),
             };
         }
         match (&self.ca, &self.cert, &self.key) {
-        (Some(ca), Some(cert), Some(key)) => Ok(SecurityConfig::Tls(TlsFiles {
-            ca: ca.clone(),
-            cert: cert.clone(),
-            key: key.clone(),
-            crl: self.crl.clone(),
-        })),
-        _ => Err("give --ca, --cert and --key (made by `leasehold certs issue --role admin`), or a profile with -c FILE".into()),
-    }
+            (Some(ca), Some(cert), Some(key)) => Ok(SecurityConfig::Tls(TlsFiles {
+                ca: ca.clone(),
+                cert: cert.clone(),
+                key: key.clone(),
+                crl: self.crl.clone(),
+            })),
+            _ => Err(
+                "missing credentials; pass --ca, --cert and --key (see `leasehold certs issue`), or use a \
+                 profile with -c FILE"
+                    .into(),
+            ),
+        }
     }
 }

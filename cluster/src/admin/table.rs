@@ -48,7 +48,7 @@ fn valid(view: &LeaseView) -> String {
 /// `for 1h 3m`, `for ever`, `until 5m ago`.
 fn remaining(span_ms: Option<i64>) -> String {
     match span_ms {
-        None => "for ever".to_owned(),
+        None => "forever".to_owned(),
         Some(ms) if ms >= 0 => format!("for {}", span_words(ms.unsigned_abs())),
         Some(ms) => format!("until {} ago", span_words(ms.unsigned_abs())),
     }
@@ -70,17 +70,14 @@ fn ago(now: u64, at: u64) -> String {
 pub(super) fn status(view: &StatusView) -> String {
     let mut facts = Table::new();
     facts.load_preset(presets::NOTHING);
-    let leader = view.leader.clone().unwrap_or_else(|| "none: no node can write".to_owned());
+    let leader = view.leader.clone().unwrap_or_else(|| "none; the store cannot accept writes".to_owned());
     let leases: Vec<String> = view.leases.iter().map(|(state, count)| format!("{count} {state}")).collect();
     for (what, value) in [
         ("cluster", view.cluster.clone()),
-        ("asked", view.node.clone()),
+        ("queried node", view.node.clone()),
         ("leader", format!("{leader} (term {})", view.term)),
         ("applied", format!("log index {}", view.applied_index)),
-        (
-            "age",
-            format!("{} of cluster time, incarnation {}", span_words(view.cluster_time_ms), view.incarnation),
-        ),
+        ("cluster time", format!("{} (incarnation {})", span_words(view.cluster_time_ms), view.incarnation)),
         ("network", format!("version {}", view.network_version)),
         ("leases", if leases.is_empty() { "none".to_owned() } else { leases.join(", ") }),
     ] {
@@ -90,33 +87,33 @@ pub(super) fn status(view: &StatusView) -> String {
         let StatusView { fixed_leases, reservations, reservations_waiting, .. } = view;
         facts.add_row([
             "fixed leases".to_owned(),
-            format!("{fixed_leases} ACTIVE; {reservations} reserved, {reservations_waiting} waiting"),
+            format!("{fixed_leases} ACTIVE; {reservations} reserved, {reservations_waiting} pending"),
         ]);
     }
     if let Some(until) = view.grants_held_until_ms {
         let held = match until {
-            u64::MAX => "until an operator overrides: a pool has unlimited autonomy or lifetimes".to_owned(),
+            u64::MAX => {
+                "until an operator overrides the hold (a pool has unlimited autonomy or lifetimes)".to_owned()
+            }
             until => format!("for another {}", span_words(until.saturating_sub(view.cluster_time_ms))),
         };
         let but = match view.pools_not_held.as_slice() {
             [] => String::new(),
-            pools => format!(", but not in {}", pools.join(", ")),
+            pools => format!(", except in {}", pools.join(", ")),
         };
         let earlier = match view.frontends_awaited.as_slice() {
             [] => String::new(),
             names => format!(
-                ". It ends earlier if these frontends hand over, which they cannot after a restart: {}",
+                ". The hold ends early once these frontends report their leases, which they cannot do if \
+                 restarted: {}",
                 names.join(", ")
             ),
         };
-        facts.add_row([
-            "grants held".to_owned(),
-            format!("{held}{but}; the cluster was founded anew{earlier}"),
-        ]);
+        facts.add_row(["restore hold".to_owned(), format!("no ranges will be granted {held}{but}{earlier}")]);
     }
     let mut out = text(&facts);
     if !view.relationships.is_empty() {
-        let header = ["relationship", "state", "primary", "live", "secondary", "live", "since", "reason"];
+        let header = ["relationship", "state", "primary", "up", "secondary", "up", "changed", "reason"];
         let mut relationships = table(header);
         for r in &view.relationships {
             relationships.add_row([
@@ -167,7 +164,7 @@ pub(super) fn lease(view: &LeaseView) -> String {
     };
     let mut rows = vec![
         ("lease", view.lease.clone()),
-        ("state", format!("{}, since {}", view.state, ago(now, view.state_since_ms))),
+        ("state", format!("{}, changed {}", view.state, ago(now, view.state_since_ms))),
         ("valid", valid(view)),
         (
             "acknowledged",
@@ -199,7 +196,7 @@ pub(super) fn lease(view: &LeaseView) -> String {
         rows.push(("relayed from", peer.to_string()));
     }
     if let Some(fqdn) = &view.fqdn {
-        rows.push(("name", fqdn.clone()));
+        rows.push(("DNS name", fqdn.clone()));
     }
     for (what, value) in rows {
         facts.add_row([what.to_owned(), value]);
@@ -208,7 +205,7 @@ pub(super) fn lease(view: &LeaseView) -> String {
 }
 
 pub(super) fn ranges(ranges: &[v1::RangeInfo]) -> String {
-    let mut rows = table(["pool", "slice", "first", "last", "state", "frontend", "epoch", "leases"]);
+    let mut rows = table(["pool", "index", "first", "last", "state", "frontend", "epoch", "leases"]);
     for range in ranges {
         let bound = |octets: &[u8]| match (address(octets), range.length_bits) {
             (None, _) => "-".to_owned(),
@@ -244,16 +241,41 @@ pub(super) fn session(info: &v1::FrontendInfo) -> &'static str {
     }
 }
 
+/// The label that tables show for a frontend or session state. The console's JSON keeps the original value.
+pub(crate) fn state_label(state: &str) -> &str {
+    match state {
+        "live" => "up",
+        "not heard" => "down",
+        "closed" => "stopped",
+        "proven gone" => "terminated",
+        other => other,
+    }
+}
+
+/// The human-readable form of the JSON field `done`, whose values are stable.
+pub(super) fn done_label(done: &str) -> &str {
+    match done {
+        "votes" => "is a voter",
+        "leads" => "is the leader",
+        "serves again" => "back in service",
+        "was draining already" => "already draining",
+        "was added already" => "already added",
+        "was retired already" => "already retired",
+        "not down after all" => "no longer declared down",
+        other => other,
+    }
+}
+
 pub(super) fn frontends(sessions: &[v1::FrontendInfo]) -> String {
     let mut rows = table([
         "frontend",
         "epoch",
         "session",
-        "live",
+        "up",
         "extended",
         "ranges",
         "closed",
-        "dirty",
+        "unreported",
         "sequence",
         "acked index",
         "network",
@@ -265,7 +287,7 @@ pub(super) fn frontends(sessions: &[v1::FrontendInfo]) -> String {
         rows.add_row([
             info.name.clone(),
             info.epoch.to_string(),
-            session(info).to_owned(),
+            state_label(session(info)).to_owned(),
             yes(info.live),
             if was_seen { format!("{} ago", span_words(info.extended_ms_ago)) } else { "-".to_owned() },
             info.ranges_granted.to_string(),
@@ -299,7 +321,7 @@ pub(super) fn nodes(nodes: &[v1::StoreNodeInfo]) -> String {
 
 pub(super) fn conflicts(conflicts: &[v1::ConflictInfo], now_ms: u64) -> String {
     let mut rows =
-        table(["number", "found", "kind", "lease", "kept by", "lost by", "other lease", "frontend"]);
+        table(["number", "detected", "kind", "lease", "kept by", "lost by", "other lease", "frontend"]);
     for conflict in conflicts {
         rows.add_row([
             conflict.number.to_string(),
@@ -316,7 +338,7 @@ pub(super) fn conflicts(conflicts: &[v1::ConflictInfo], now_ms: u64) -> String {
 }
 
 pub(super) fn events(events: &[v1::EventInfo], now_ms: u64) -> String {
-    let mut rows = table(["number", "when", "about", "what", "reason"]);
+    let mut rows = table(["number", "time", "subject", "event", "reason"]);
     for event in events {
         rows.add_row([
             event.number.to_string(),
@@ -331,14 +353,14 @@ pub(super) fn events(events: &[v1::EventInfo], now_ms: u64) -> String {
 
 pub(super) fn reconfigure(view: &ReconfigureView) -> String {
     let ReconfigureView { number, leases, message } = view;
-    format!("order {number}: the clients of {leases} leases are asked for {message}")
+    format!("Reconfigure request {number}: asking the clients of {leases} leases to send {message}")
 }
 
 pub(super) fn act(view: &ActView) -> String {
     let sessions: Vec<String> = view.sessions.iter().map(ToString::to_string).collect();
     match sessions[..] {
-        [] => format!("{}: {}", view.frontend, view.done),
-        _ => format!("{}: {} (sessions {})", view.frontend, view.done, sessions.join(", ")),
+        [] => format!("{}: {}", view.frontend, done_label(&view.done)),
+        _ => format!("{}: {} (sessions {})", view.frontend, done_label(&view.done), sessions.join(", ")),
     }
 }
 
@@ -346,27 +368,27 @@ pub(super) fn pools(views: &[PoolView]) -> String {
     let header = [
         "pool",
         "relationship",
-        "addresses",
+        "size",
         "granted",
-        "free",
+        "not granted",
         "closed",
-        "closed until",
+        "reopens",
         "leases",
-        "free at",
+        "reserve",
         "",
     ];
     let mut rows = table(header);
     for view in views {
         let span = |ms: Option<i64>| {
             ms.map_or_else(
-                || "an operator acts".to_owned(),
-                |ms| format!("{} from now", span_words(ms.max(0).unsigned_abs())),
+                || "after operator action".to_owned(),
+                |ms| format!("in {}", span_words(ms.max(0).unsigned_abs())),
             )
         };
         let until = match view.closed_for_ms {
             None => "-".to_owned(),
             Some((first, last)) if first == last => span(last),
-            Some((first, last)) => format!("{} to {}", span(first), span(last)),
+            Some((first, last)) => format!("first {}, last {}", span(first), span(last)),
         };
         let leases: Vec<String> =
             view.leases.iter().map(|(state, count)| format!("{count} {state}")).collect();
@@ -376,7 +398,7 @@ pub(super) fn pools(views: &[PoolView]) -> String {
             (view.retired, "retired"),
             (view.shrinking, "shrinking"),
             (view.renew_only, "no new clients (renew_only)"),
-            (view.waits_after_restore, "waits after a restore"),
+            (view.waits_after_restore, "on hold after a restore"),
         ]
         .into_iter()
         .filter_map(|(is, word)| is.then_some(word))

@@ -16,7 +16,11 @@ const PAUSE_MIN: Duration = Duration::from_millis(100);
 /// Reads the pause between two rounds.
 pub(super) fn parse_pause(text: &str) -> Result<Duration, String> {
     let pause = parse_span(text)?;
-    if pause < PAUSE_MIN { Err(format!("write {} or more", span_text(PAUSE_MIN))) } else { Ok(pause) }
+    if pause < PAUSE_MIN {
+        Err(format!("the interval must be at least {}", span_text(PAUSE_MIN)))
+    } else {
+        Ok(pause)
+    }
 }
 
 /// Ends if the first round fails, the store refuses, or nobody reads the output.
@@ -35,7 +39,7 @@ pub(super) async fn run(
         match (output::size().filter(|_| is_table), answer) {
             (Some(size), answer) => {
                 let now = jiff::Zoned::now().strftime("%H:%M:%S").to_string();
-                let title = format!("{now}, every {}, {source}. Ctrl-C ends it.", span_text(pause));
+                let title = format!("{now}, every {}, {source}. Press Ctrl-C to stop.", span_text(pause));
                 let text = answer.unwrap_or_else(|failure: Failure| failure.message);
                 output::redraw(&screen(&title, &text, size, newest_last))?;
             }

@@ -128,7 +128,7 @@ impl CertificateAuthority {
         let (authorities, key_file) = (Bundle::of_authority(dir)?, dir.join(name));
         let key = read_key(&key_file)?;
         let Some(own) = authorities.of_key(&key) else {
-            let detail = "it does not belong to the ca.pem beside it".to_owned();
+            let detail = "the key does not match ca.pem in the same directory".to_owned();
             return Err(CertsError::Content { path: key_file, detail });
         };
         check_name("cluster name", &own.cluster)?;
@@ -259,10 +259,8 @@ pub(super) fn read_key(path: &Path) -> Result<KeyPair, CertsError> {
     if mode & 0o007 != 0 {
         return Err(CertsError::KeyExposed { path: path.to_owned(), mode });
     }
-    KeyPair::from_pem(&read(path)?).map_err(|_| CertsError::Content {
-        path: path.to_owned(),
-        detail: "it holds no private key".to_owned(),
-    })
+    KeyPair::from_pem(&read(path)?)
+        .map_err(|_| CertsError::Content { path: path.to_owned(), detail: "no private key found".to_owned() })
 }
 
 fn params(validity: Validity, common_name: &str, cluster: &str) -> CertificateParams {

@@ -11,7 +11,7 @@ use super::authority::MAX_DAYS;
 #[derive(Debug, thiserror::Error)]
 pub enum CertsError {
     /// A file would be overwritten.
-    #[error("{} exists already and is not overwritten: choose another folder (a new certificate of the same name goes to one by `--out`), or move it away", path.display())]
+    #[error("{} already exists; move it away or choose another directory (with `certs issue`, use --out)", path.display())]
     Exists {
         /// The file.
         path: PathBuf,
@@ -25,7 +25,7 @@ pub enum CertsError {
         source: io::Error,
     },
     /// A file does not hold what it should.
-    #[error("{} is not usable: {detail}", path.display())]
+    #[error("cannot use {}: {detail}", path.display())]
     Content {
         /// The file.
         path: PathBuf,
@@ -33,13 +33,13 @@ pub enum CertsError {
         detail: String,
     },
     /// There is no authority in the folder.
-    #[error("there is no certificate authority in {}: make one with `leasehold certs init`", dir.display())]
+    #[error("no CA found in {}; create one with `leasehold certs init`", dir.display())]
     NoAuthority {
         /// The folder.
         dir: PathBuf,
     },
     /// The authority's key can be read by everybody.
-    #[error("{} can be read by everyone on this host (mode {mode:03o}): run `chmod 600` on it", path.display())]
+    #[error("{} is accessible to all users (mode {mode:03o}); run `chmod 600` on it", path.display())]
     KeyExposed {
         /// The key file.
         path: PathBuf,
@@ -50,13 +50,13 @@ pub enum CertsError {
     #[error(transparent)]
     Identity(#[from] IdentityError),
     /// The number of days is out of bounds.
-    #[error("a certificate cannot be valid for {days} days: use 1 to {MAX_DAYS}")]
+    #[error("invalid validity period of {days} days; expected 1 to {MAX_DAYS}")]
     Days {
         /// What was asked for.
         days: u32,
     },
     /// Another authority signed the certificate.
-    #[error("{} was not signed by the authority in {}: give that authority's folder", path.display(), dir.display())]
+    #[error("{} was not signed by the CA in {}; set --dir to the directory of the CA that issued it", path.display(), dir.display())]
     NotOurs {
         /// The certificate file.
         path: PathBuf,
@@ -64,7 +64,7 @@ pub enum CertsError {
         dir: PathBuf,
     },
     /// The certificate is on the list already.
-    #[error("{identity} in {} is revoked already", path.display())]
+    #[error("{identity} in {} is already revoked", path.display())]
     AlreadyRevoked {
         /// The certificate file.
         path: PathBuf,
@@ -72,7 +72,8 @@ pub enum CertsError {
         identity: Box<Identity>,
     },
     /// A revoked certificate was to be renewed.
-    #[error("{identity} in {} is revoked, so its key is not trusted any more: make a new one with `leasehold certs issue`", path.display())]
+    #[error("{identity} in {} is revoked and cannot be renewed; create a new key and certificate with \
+             `leasehold certs issue`", path.display())]
     Revoked {
         /// The certificate file.
         path: PathBuf,
@@ -80,7 +81,7 @@ pub enum CertsError {
         identity: Box<Identity>,
     },
     /// A certificate was to be revoked by its holder's name, and there is no copy of one.
-    #[error("{} has no certificate of {identity} that is in force: name its file instead", dir.display())]
+    #[error("{} has no valid certificate for {identity}; specify the certificate file instead", dir.display())]
     NotIssued {
         /// Where the copies are.
         dir: PathBuf,
@@ -88,13 +89,14 @@ pub enum CertsError {
         identity: Box<Identity>,
     },
     /// A key cannot be replaced by one of the same owner.
-    #[error("a new {} would have another owner or group, and shut its holder out: run this as root", path.display())]
+    #[error("cannot preserve the owner and group of {}; run this command as root", path.display())]
     Owner {
         /// The key file.
         path: PathBuf,
     },
     /// The authority that signed a certificate is still trusted, but cannot sign any more.
-    #[error("the authority that signed {} has no key in {}, so it can neither revoke nor renew that certificate: drop that authority, by `leasehold certs rotate`", path.display(), dir.display())]
+    #[error("cannot revoke or renew {}: the key of its CA is missing from {}; replace that CA with \
+             `leasehold certs rotate`", path.display(), dir.display())]
     NoKey {
         /// The certificate file.
         path: PathBuf,
@@ -102,7 +104,7 @@ pub enum CertsError {
         dir: PathBuf,
     },
     /// A step of a rotation was asked for before its turn.
-    #[error("this step comes later: run `leasehold certs rotate {first} --dir {}` first", dir.display())]
+    #[error("an earlier step is incomplete; run `leasehold certs rotate {first} --dir {}` first", dir.display())]
     TooEarly {
         /// The step that is due.
         first: &'static str,
@@ -110,6 +112,6 @@ pub enum CertsError {
         dir: PathBuf,
     },
     /// The certificate library failed.
-    #[error("cannot make the certificate: {0}")]
+    #[error("cannot create the certificate: {0}")]
     Make(#[from] rcgen::Error),
 }

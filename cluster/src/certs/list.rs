@@ -38,7 +38,7 @@ impl Revocations {
             serial: strip(entry.raw_serial()).to_vec(),
             revoked_at_unix_secs: entry.revocation_date.timestamp(),
         });
-        Ok(Self { number: number.ok_or("it has no usable number")?, entries: entries.collect() })
+        Ok(Self { number: number.ok_or("missing or invalid CRL number")?, entries: entries.collect() })
     }
 
     /// Adds a serial number; `false` if it was there already.

@@ -42,66 +42,77 @@ pub struct CertsCommand {
 
 #[derive(Debug, Subcommand)]
 enum CertsAction {
-    /// Make a certificate authority for a new cluster.
+    /// Create a certificate authority (CA) for a new cluster.
     Init {
-        /// Folder for the authority's certificate, key and revocation list; made if it is not there.
+        /// Directory for the CA certificate, key and revocation list (created if missing).
         #[arg(long)]
         dir: PathBuf,
-        /// Name of the cluster: lowercase letters, digits, `-`, `.`.
+        /// Cluster name (lowercase letters, digits, `-` and `.`).
         #[arg(long)]
         cluster: String,
     },
-    /// Issue a certificate and its key to a node or a person.
+    /// Issue a certificate and key for a node or user.
+    ///
+    /// Writes ROLE-NAME.pem and ROLE-NAME.key, and prints the `[tls]` table that refers to them. Existing
+    /// files are never overwritten.
     Issue {
-        /// The authority's folder.
+        /// CA directory.
         #[arg(long)]
         dir: PathBuf,
-        /// What the holder may do: store, frontend, admin, operator or viewer.
+        /// Role: store, frontend, admin, operator or viewer.
         #[arg(long)]
         role: Role,
-        /// The holder's name: lowercase letters, digits, `-`, `.`.
+        /// Node or user name (lowercase letters, digits, `-` and `.`).
         #[arg(long)]
         name: String,
-        /// Days until the certificate expires.
+        /// Validity period in days.
         #[arg(long, default_value_t = DEFAULT_DAYS)]
         days: u32,
-        /// Folder for the two new files; the authority's own if not given.
+        /// Output directory [default: the CA directory].
         #[arg(long)]
         out: Option<PathBuf>,
     },
-    /// Put a new certificate for the same holder and key in place of each of these.
+    /// Renew certificates in place, keeping their keys.
+    ///
+    /// A running node loads its renewed certificate within seconds, without a restart.
     Renew {
-        /// The authority's folder.
+        /// CA directory.
         #[arg(long)]
         dir: PathBuf,
-        /// The certificates, PEM.
+        /// Certificate files (PEM).
         #[arg(required = true)]
         files: Vec<PathBuf>,
-        /// Days until they expire.
+        /// Validity period in days.
         #[arg(long, default_value_t = DEFAULT_DAYS)]
         days: u32,
     },
-    /// Say what a certificate file or a revocation list holds.
+    /// Show the contents of a certificate or revocation list.
     Show {
-        /// The certificate or list, PEM.
+        /// Certificate or revocation list file (PEM).
         file: PathBuf,
     },
-    /// Put a certificate on the revocation list, or all that somebody was issued.
+    /// Revoke a certificate, or all certificates of a node or user.
+    ///
+    /// Updates crl.pem in the CA directory. Copy that file to every node for the revocation to take effect.
     Revoke {
-        /// The authority's folder.
+        /// CA directory.
         #[arg(long)]
         dir: PathBuf,
-        /// The certificate to revoke, PEM.
+        /// Certificate file to revoke (PEM).
         #[arg(required_unless_present = "name", conflicts_with = "name")]
         file: Option<PathBuf>,
-        /// In place of a file: the role of whose certificates are to be revoked.
+        /// Role of the node or user given by --name.
         #[arg(long, requires = "name")]
         role: Option<Role>,
-        /// ... and the name.
+        /// Revoke all certificates issued to this node or user (requires --role).
         #[arg(long, requires = "role")]
         name: Option<String>,
     },
-    /// Replace the authority and all certificates while the cluster serves, in three steps.
+    /// Replace the CA and all certificates without downtime.
+    ///
+    /// Run `trust`, `reissue` and `finish` in that order, and copy the changed files to each machine after
+    /// every step. All steps are safe to repeat. `reissue` and `finish` exit with code 7 if they would lock
+    /// out a node or user.
     #[command(subcommand)]
     Rotate(Box<rotate::Step>),
 }
@@ -121,11 +132,12 @@ pub fn run(command: CertsCommand) -> Result<(), Failure> {
         CertsAction::Init { dir, cluster } => {
             let authority = CertificateAuthority::create(&dir, &cluster)?;
             format!(
-                "Made the certificate authority of cluster {cluster}:
-  {}  (every node needs a copy: `ca` under [tls])
-  {}  (every node needs a copy: `crl` under [tls]; grows by `leasehold certs revoke`)
-  {}  (keep it secret, and keep a backup)
-Next, for each node and person: leasehold certs issue --dir {} --role store|frontend|admin|operator|viewer --name NAME",
+                "Created the CA for cluster {cluster}:
+  {}  (copy to every node: `ca` under [tls])
+  {}  (copy to every node: `crl` under [tls]; updated by `leasehold certs revoke`)
+  {}  (keep it secret and back it up)
+Next, issue a certificate for each node and user:
+  leasehold certs issue --dir {} --role store|frontend|admin|operator|viewer --name NAME",
                 authority.ca_file().display(),
                 authority.crl_file().display(),
                 authority.key_file().display(),
@@ -138,9 +150,13 @@ Next, for each node and person: leasehold certs issue --dir {} --role store|fron
                 authority.issue(role, &name, Validity::days(days)?, out.as_deref().unwrap_or(&dir))?;
             let configuration = configuration(&issued.files)?;
             format!(
-                "{}Issued {} for {days} days. Before that, renew it with `leasehold certs renew`.\nConfiguration of its node:\n{configuration}",
+                "{}Issued {} for {days} days. Renew it with `leasehold certs renew` before it expires.\n\
+                 Add this to the node file or admin profile:\n{configuration}",
                 issued.not_kept.map_or_else(String::new, |why| {
-                    format!("The authority has no copy of this certificate, so that it can be revoked by its file alone: {why}\n")
+                    format!(
+                        "warning: cannot save a copy in the CA directory, so you will need the \
+                         certificate file to revoke it: {why}\n"
+                    )
                 }),
                 issued.identity
             )
@@ -151,10 +167,13 @@ Next, for each node and person: leasehold certs issue --dir {} --role store|fron
                 let (holder, not_kept) = authority.renew(&file, validity)?;
                 output::print(format_args!("Renewed {holder} in {} for {days} days.", file.display()))?;
                 not_kept.inspect(|why| {
-                    output::tell(format_args!("warning: the authority has no copy of it: {why}"))
+                    output::tell(format_args!(
+                        "warning: cannot save a copy of the certificate in the CA directory: {why}"
+                    ))
                 });
             }
-            "A node reads its new certificate within seconds, without a restart. If it runs on another machine, copy the file there."
+            "Nodes load renewed certificates within seconds, without a restart. If a node runs on another \
+             machine, copy its certificate there."
                 .to_owned()
         }
         CertsAction::Rotate(step) => return rotate::run(&step),
@@ -168,14 +187,18 @@ Next, for each node and person: leasehold certs issue --dir {} --role store|fron
                     (
                         who,
                         format!(
-                            "these certificates (any of which there is no copy here, revoke by its file):\n{files}of "
+                            "these certificates (to revoke any that are not listed, specify their \
+                             files):\n{files}issued to "
                         ),
                     )
                 }
                 (file, ..) => (authority.revoke(&file.unwrap_or_default())?, String::new()),
             };
             format!(
-                "Revoked {what}{who}.\nCopy {} to every node, in place of the list there: within seconds the node ends connections made with it and takes no new ones, without a restart.\nA frontend with a revoked certificate goes on answering clients until its autonomy ends: stop it, too.",
+                "Revoked {what}{who}.\nCopy {} to every node, replacing the existing list. Within \
+                 seconds, nodes close and reject connections that use a revoked certificate; no restart \
+                 is needed.\nIf you revoked a frontend's certificate, also stop the frontend. Otherwise \
+                 it keeps serving clients until its autonomy expires.",
                 authority.crl_file().display()
             )
         }

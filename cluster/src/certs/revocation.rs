@@ -85,8 +85,12 @@ impl CertificateAuthority {
         let mut lists = Bundle::lists(&self.crl_file())?;
         let mut items = lists.items.clone();
         let own = items.iter_mut().find(|list| list.authority == self.subject);
-        let own = own
-            .ok_or_else(|| unusable(format!("it has no list of {}: restore it from a copy", self.subject)))?;
+        let own = own.ok_or_else(|| {
+            unusable(format!(
+                "the revocation list of {} is missing; restore the file from a backup",
+                self.subject
+            ))
+        })?;
         let (mut list, mut is_new) = (Revocations::parse(&own.pem).map_err(unusable)?, false);
         for file in of_same_key(&self.dir, path)? {
             is_new |= list.add(&serial(&file)?);

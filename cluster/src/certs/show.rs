@@ -38,7 +38,7 @@ fn certificate_words(path: &Path, certificate: &CertificateDer<'_>) -> Result<St
         let who = match certificate_facts(certificate) {
             Ok(facts) => facts.identity.to_string(),
             Err(_) if parsed.is_ca() => format!("certificate authority ({})", parsed.subject()),
-            Err(error) => format!("nobody: {error}"),
+            Err(error) => format!("none: {error}"),
         };
         let validity = parsed.validity();
         let left = (validity.not_after.timestamp() - now_unix_secs()).div_euclid(DAY_SECS);
@@ -50,11 +50,7 @@ fn certificate_words(path: &Path, certificate: &CertificateDer<'_>) -> Result<St
         let _ = writeln!(text, "valid from  {}", validity.not_before);
         let _ = match left {
             0.. => writeln!(text, "valid to    {} ({left} days left)", validity.not_after),
-            _ => writeln!(
-                text,
-                "valid to    {} (EXPIRED: `leasehold certs renew` renews it)",
-                validity.not_after
-            ),
+            _ => writeln!(text, "valid to    {} (EXPIRED; run `leasehold certs renew`)", validity.not_after),
         };
         text
     })
@@ -69,9 +65,9 @@ fn revocation_list(list: &[u8]) -> Result<String, String> {
         None => writeln!(text, "revocation list without a number"),
     };
     let _ = writeln!(text, "signed by   {}", list.issuer());
-    let _ = writeln!(text, "made        {}", list.last_update());
+    let _ = writeln!(text, "issued      {}", list.last_update());
     if let Some(next) = list.next_update() {
-        let _ = writeln!(text, "next due    {next} (it counts after that, too)");
+        let _ = writeln!(text, "next update {next} (not enforced)");
     }
     let revoked: Vec<_> = list.iter_revoked_certificates().collect();
     if revoked.is_empty() {
@@ -83,7 +79,8 @@ fn revocation_list(list: &[u8]) -> Result<String, String> {
             writeln!(text, "revoked     serial {}, {}", entry.raw_serial_as_string(), entry.revocation_date);
     }
     text.push_str(
-        "Whose they are: `leasehold certs show` names holder and serial of each certificate file.\n",
+        "To match a serial number to a node or user, run `leasehold certs show` on the certificate \
+         files.\n",
     );
     Ok(text)
 }

@@ -132,7 +132,7 @@ fn bad_input_is_refused_with_a_remedy() {
     fs::copy(other.path().join("ca.key"), authority.key_file()).unwrap();
     fs::set_permissions(authority.key_file(), fs::Permissions::from_mode(0o600)).unwrap();
     let mismatch = CertificateAuthority::open(dir.path()).unwrap_err();
-    assert!(mismatch.to_string().contains("does not belong to"), "{mismatch}");
+    assert!(mismatch.to_string().contains("does not match ca.pem"), "{mismatch}");
 }
 
 #[test]
@@ -163,7 +163,7 @@ fn the_command_does_all_of_it() {
         by_name("viewer")
             .unwrap_err()
             .to_string()
-            .contains("no certificate of leasehold://berlin/viewer/bob")
+            .contains("no valid certificate for leasehold://berlin/viewer/bob")
     );
     by_name("admin").unwrap();
     assert!(by_name("admin").is_err(), "none is in force any more");

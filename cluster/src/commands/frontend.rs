@@ -32,7 +32,9 @@ pub fn run(command: &NodeCommand) -> Result<(), Failure> {
     runtime.block_on(async {
         tokio::select! {
             () = signals::serve_until_asked_to_stop(watched, metrics) => {}
-            () = ended => tracing::error!(event = "packet_thread_ended", "the packet thread ended by itself"),
+            // Log reference: The frontend's packet thread exited, so the frontend is shutting down. Restart
+            // it and report a bug, including the preceding log lines.
+            () = ended => tracing::error!(event = "packet_thread_ended", "the packet thread exited unexpectedly"),
         }
     });
     // The frontend's own threads do the rest, so this call may block the runtime.

@@ -28,13 +28,13 @@ const ANSWER_MAX: u64 = 16 << 20;
 /// Arguments of `leasehold frontend-status`.
 #[derive(Args, Debug)]
 pub struct FrontendStatusCommand {
-    /// The frontend's socket, as in its configuration: [frontend] status_socket.
+    /// Status socket of the frontend (`status_socket` in its node file).
     #[arg(long, value_name = "PATH", default_value = crate::config::PACKAGE_STATUS_SOCKET)]
     socket: PathBuf,
-    /// How to print.
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Table)]
     output: Output,
-    /// The same as --output json.
+    /// Shorthand for --output json.
     #[arg(long, conflicts_with = "output")]
     json: bool,
 }
@@ -43,7 +43,7 @@ pub struct FrontendStatusCommand {
 #[derive(Debug, thiserror::Error)]
 pub enum AskError {
     /// No frontend can be reached.
-    #[error("no frontend can be reached at {}: {}", path.display(), why_unreachable(path, source))]
+    #[error("cannot reach the frontend at {}: {}", path.display(), why_unreachable(path, source))]
     Unreachable {
         /// The socket's path.
         path: PathBuf,
@@ -51,13 +51,14 @@ pub enum AskError {
         source: std::io::Error,
     },
     /// The connection was made, but no whole answer came in time.
-    #[error("the frontend at {} gave no whole answer within {} s", path.display(), PATIENCE.as_secs())]
+    #[error("the frontend at {} did not send a complete response within {} s", path.display(), PATIENCE.as_secs())]
     Late {
         /// The socket's path.
         path: PathBuf,
     },
     /// The answer cannot be read.
-    #[error("the answer of {} is not understood: {what}; is that the socket of a frontend of this version?", path.display())]
+    #[error("invalid response from {}: {what}; check that the socket belongs to a frontend of the same \
+             release", path.display())]
     Unreadable {
         /// The socket's path.
         path: PathBuf,
@@ -71,14 +72,16 @@ fn why_unreachable(path: &Path, error: &std::io::Error) -> String {
     let is_other = std::fs::metadata(path).is_ok_and(|found| !found.file_type().is_socket());
     match error.kind() {
         _ if is_other => {
-            "that is no socket. Name the one that the frontend's file names (`status_socket` under [frontend])".to_owned()
+            "not a socket; use the path set by `status_socket` under [frontend] in the node file".to_owned()
         }
         ErrorKind::NotFound => {
-            "there is no such socket. Does the frontend run, and does its file name it (`status_socket` under [frontend])?".to_owned()
+            "no such socket; check that the frontend is running and that `status_socket` under [frontend] \
+             is set to this path"
+                .to_owned()
         }
-        ErrorKind::ConnectionRefused => "the frontend that made this socket has ended. Start it".to_owned(),
+        ErrorKind::ConnectionRefused => "the frontend is not running; start it".to_owned(),
         ErrorKind::PermissionDenied => {
-            "only the frontend's own user may ask. Run this command as that user, or as root".to_owned()
+            "permission denied; run this command as root or as the frontend's user".to_owned()
         }
         _ => error.to_string(),
     }
@@ -118,10 +121,10 @@ pub async fn ask(path: &Path) -> Result<BudgetView, AskError> {
     let answer: Answer = serde_json::from_slice(&answer).map_err(|error| unreadable(error.to_string()))?;
     match answer {
         Answer { version, .. } if version != VERSION => {
-            Err(unreadable(format!("it is of version {version}, not {VERSION}")))
+            Err(unreadable(format!("unsupported version {version} (expected {VERSION})")))
         }
         Answer { budget: Some(budget), .. } => Ok(budget),
-        Answer { error, .. } => Err(unreadable(error.unwrap_or_else(|| "it is empty".to_owned()))),
+        Answer { error, .. } => Err(unreadable(error.unwrap_or_else(|| "empty response".to_owned()))),
     }
 }
 
@@ -139,14 +142,14 @@ fn words(budget: &BudgetView) -> String {
         "pool",
         "link",
         "kind",
-        "new leases",
-        "of",
-        "of late",
+        "reserve",
+        "granted",
+        "recent demand",
         "lasts",
         "autonomy left",
-        "of",
-        "known leases",
-        "then at most",
+        "autonomy",
+        "active leases",
+        "max validity",
     ]);
     for pool in &budget.pools {
         let known = pool.known.as_ref();
@@ -272,7 +275,7 @@ mod tests {
         let file = folder.path().join("fe-a.toml");
         std::fs::write(&file, "").unwrap();
         let no_socket = ask(&file).await.unwrap_err().to_string();
-        assert!(no_socket.contains("fe-a.toml: that is no socket."), "{no_socket}");
+        assert!(no_socket.contains("fe-a.toml: not a socket;"), "{no_socket}");
         let listener = tokio::net::UnixListener::bind(&path).unwrap();
         let other = tokio::spawn(async move {
             for answer in ["nonsense", r#"{"version":9}"#, r#"{"version":1,"error":"no"}"#] {
@@ -283,7 +286,7 @@ mod tests {
                 stream.write_all(answer.as_bytes()).await.unwrap();
             }
         });
-        for part in ["expected", "version 9", "not understood: no"] {
+        for part in ["expected", "version 9", "fe.sock: no;"] {
             let error = ask(&path).await.unwrap_err();
             assert!(
                 matches!(error, AskError::Unreadable { .. }) && error.to_string().contains(part),

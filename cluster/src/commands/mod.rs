@@ -18,7 +18,7 @@ use clap::Args;
 /// Arguments of a long-running command.
 #[derive(Args, Debug)]
 pub struct NodeCommand {
-    /// The node's configuration; `leasehold config check FILE` explains what is wrong with one.
+    /// Node file (validate it with `leasehold config check FILE`).
     #[arg(short = 'c', long, value_name = "FILE")]
     config: PathBuf,
 }

@@ -16,9 +16,13 @@ pub(super) async fn serve_until_asked_to_stop(process: Arc<dyn Watched>, metrics
                 _ = interrupt.recv() => "SIGINT",
                 never = monitoring::watch(process, metrics) => never,
             };
-            tracing::info!(event = "stopping", "{signal}: stopping");
+            tracing::info!(event = "stopping", "received {signal}, shutting down");
         }
-        Err(error) => tracing::error!(event = "signals_failed", %error, "cannot wait for signals: stopping"),
+        // Log reference: The process could not install its signal handlers and is shutting down. Check its
+        // resource limits and sandbox settings.
+        Err(error) => {
+            tracing::error!(event = "signals_failed", %error, "cannot install signal handlers, shutting down")
+        }
     }
     monitoring::tell_stopping();
 }

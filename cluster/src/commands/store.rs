@@ -15,22 +15,36 @@ use crate::monitoring;
 /// Arguments of `leasehold store`.
 #[derive(Args, Debug)]
 pub struct StoreCommand {
-    /// The node's configuration; `leasehold config check FILE` explains what is wrong with one.
+    /// Node file (validate it with `leasehold config check FILE`).
     #[arg(short = 'c', long, value_name = "FILE")]
     config: PathBuf,
-    /// If the log on disk is damaged, set the data aside (in `damaged-N`) and rejoin the cluster as a new member that
-    /// is sent everything. Only while the other nodes have a quorum.
+    /// Rejoin the cluster as a new member if the log on disk is damaged.
+    ///
+    /// The damaged data is moved to `damaged-N`, and the node receives a fresh copy from the leader. Use this
+    /// only while the other nodes have a quorum.
     #[arg(long)]
     rejoin: bool,
-    /// Found the cluster anew from this backup (`leasehold admin backup`) or export (`leasehold store-export`): only after its quorum was lost for good,
-    /// with empty data folders, and on every node: whichever leads first founds. See docs/operations/lost-quorum.md.
+    /// Restore the cluster from a backup or export.
+    ///
+    /// Accepts a file written by `leasehold admin backup` or `leasehold store-export`. Use this only if
+    /// quorum is permanently lost. Start every node with this option and an empty data directory, because
+    /// whichever node is elected first bootstraps the cluster.
+    ///
+    /// By default, new clients must wait until any leases missing from the file have expired, which can take
+    /// days. See --same-network and docs/guides/recovery.md.
     #[arg(long, value_name = "EXPORT")]
     restore: Option<PathBuf>,
-    /// Grant ranges at once, though what the old cluster promised may be in force: an address may get two owners.
+    /// Grant ranges immediately after the restore (risks duplicate assignments).
+    ///
+    /// Leases that are missing from the backup may still be in use, so an address may be assigned twice.
     #[arg(long, requires = "restore")]
     without_waiting: bool,
-    /// Nobody changed the network after the export, or started a frontend that was running a second time. Then pools as
-    /// large as a /64 grant ranges at once, the others once all frontends have come back, and nothing gets two owners.
+    /// Shorten the wait after the restore if the network configuration is unchanged.
+    ///
+    /// Use this only if, since the backup was taken, the network configuration has not changed and no second
+    /// instance of a running frontend has been started. Pools as large as a /64 then grant ranges
+    /// immediately, and other pools do so once all frontends have reconnected. Under these conditions, no
+    /// address is assigned twice.
     #[arg(long, requires = "restore", conflicts_with = "without_waiting")]
     same_network: bool,
 }
@@ -69,6 +83,8 @@ pub fn run(command: &StoreCommand) -> Result<(), Failure> {
         match reason {
             StopReason::Asked => Ok(()),
             StopReason::Failed(message) => {
+                // Log reference: The store node has stopped because of the failure in the message. See
+                // `store_stops`.
                 tracing::error!(event = "stopped_by_failure", "stopped: {message}");
                 Err(Failure::new(ExitKind::Other, message))
             }

@@ -14,10 +14,10 @@ use crate::output;
 /// Arguments of `leasehold store-export`.
 #[derive(Args, Debug)]
 pub struct StoreExportCommand {
-    /// The node's configuration; the node must not run.
+    /// Node file of the stopped store node.
     #[arg(short = 'c', long, value_name = "FILE")]
     config: PathBuf,
-    /// Where to write.
+    /// Output file.
     #[arg(value_name = "OUT")]
     out: PathBuf,
 }
@@ -40,7 +40,7 @@ pub fn run(command: &StoreExportCommand) -> Result<(), Failure> {
         report.leases
     ))?;
     if let Some(reason) = report.left_out {
-        output::print(format_args!("The log was not read to its end: {reason}"))?;
+        output::print(format_args!("The end of the log could not be read: {reason}"))?;
     }
-    output::print("Of several nodes take the export with the highest log index.")
+    output::print("If you export several nodes, restore from the export with the highest log index.")
 }

@@ -1,4 +1,4 @@
-# Completions of leasehold for bash. The program reads the line itself, because bash splits words at `:` and `=`.
+# bash completion for leasehold. The binary parses the line itself, because bash splits words at `:` and `=`.
 _leasehold() {
     local program=${1/#\~/$HOME} found
     mapfile -t found < <("$program" completions bash -- "${COMP_LINE:0:COMP_POINT}" "$COMP_LINE" "$2" 2>/dev/null)

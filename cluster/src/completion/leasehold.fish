@@ -1,4 +1,4 @@
-# Completions of leasehold for fish.
+# fish completion for leasehold.
 function __leasehold_complete
     set -l program (commandline -opc)[1]
     set -l found (command $program completions fish -- (commandline -cp | string collect) (commandline -p | string collect) 2>/dev/null)

@@ -11,7 +11,7 @@ _leasehold() {
         _describe leasehold found
     fi
 }
-# From a folder of fpath, this file is the function that the first Tab calls.
+# When autoloaded from fpath, this file runs as the completion function.
 if [[ $funcstack[1] == _leasehold ]]; then
     _leasehold "$@"
 else

@@ -24,7 +24,7 @@ const FILES: char = '\0';
 /// Arguments of `leasehold completions`.
 #[derive(Args, Debug)]
 pub(crate) struct CompletionsCommand {
-    /// The shell.
+    /// Shell to generate the script for.
     shell: Shell,
     /// From the script: the line up to the cursor, the whole line, and what bash will replace.
     #[arg(last = true, hide = true)]

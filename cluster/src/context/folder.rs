@@ -20,8 +20,12 @@ impl Contexts {
     pub(crate) fn of_user() -> Result<Self, Failure> {
         let named = std::env::var_os("XDG_CONFIG_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
         let folder = named.or_else(|| Some(std::env::home_dir()?.join(".config")));
-        let homeless =
-            || Failure::new(ExitKind::Other, "contexts need a folder: set HOME or XDG_CONFIG_HOME");
+        let homeless = || {
+            Failure::new(
+                ExitKind::Other,
+                "cannot locate the directory for contexts; set HOME or XDG_CONFIG_HOME",
+            )
+        };
         Ok(Self(folder.ok_or_else(homeless)?.join("leasehold")))
     }
 
@@ -49,9 +53,9 @@ impl Contexts {
         if file.symlink_metadata().is_err() {
             let others = match self.names().join(", ") {
                 names if names.is_empty() => format!("add it with `leasehold context add {name} -c PROFILE`"),
-                names => format!("there are {names}"),
+                names => format!("available contexts: {names}"),
             };
-            let message = format!("there is no context `{name}` in {}: {others}", self.0.display());
+            let message = format!("there is no context `{name}` in {}; {others}", self.0.display());
             return Err(Failure::new(ExitKind::Usage, message));
         }
         Ok(file.read_link().map(|target| file.with_file_name("").join(target)).unwrap_or(file))
@@ -88,7 +92,7 @@ impl Contexts {
         make(&file).map_err(|error| match error.kind() {
             io::ErrorKind::AlreadyExists => Failure::new(
                 ExitKind::Usage,
-                format!("there is a context `{name}` already: remove it first, or take another name"),
+                format!("context `{name}` already exists; remove it first or choose another name"),
             ),
             _ => failed("write", &file)(error),
         })

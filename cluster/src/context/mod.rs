@@ -25,39 +25,46 @@ pub(crate) struct ContextCommand {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Give a name to a profile (-c), or to store nodes and certificates (--store).
+    /// Add a context.
+    ///
+    /// With -c, the context links to an existing profile and follows later changes to it. With --store, --ca,
+    /// --cert and --key, a new profile is created.
     Add {
-        /// The name: small letters, digits, `-` and `.`.
+        /// Context name (lowercase letters, digits, `-` and `.`).
         name: String,
         #[command(flatten)]
         store: Box<StoreArguments>,
     },
-    /// Have commands go to this context from now on.
+    /// Set the current context.
+    ///
+    /// The setting applies to all of your shells. LEASEHOLD_CONTEXT and --context override it.
     Use {
-        /// Its name.
+        /// Context name.
         #[arg(required_unless_present = "none")]
         context: Option<String>,
-        /// Use no context, but /etc/leasehold/admin.toml.
+        /// Clear the current context and use /etc/leasehold/admin.toml.
         #[arg(long, conflicts_with = "context")]
         none: bool,
     },
-    /// All contexts. The one in use has a star.
+    /// List contexts, marking the current one with `*`.
     List {
-        /// How to print.
+        /// Output format.
         #[arg(long, value_enum, default_value_t = Output::Table)]
         output: Output,
     },
-    /// One context: its profile, store nodes and certificate.
+    /// Show a context's profile, store nodes and certificate.
     Show {
-        /// Its name [default: the one in use].
+        /// Context name [default: the current context].
         context: Option<String>,
-        /// How to print.
+        /// Output format.
         #[arg(long, value_enum, default_value_t = Output::Table)]
         output: Output,
     },
-    /// Forget a context. Certificates stay, and so does a profile that -c named.
+    /// Remove a context.
+    ///
+    /// Certificates and any profile linked with -c are not deleted.
     Remove {
-        /// Its name.
+        /// Context name.
         context: String,
     },
 }
@@ -85,7 +92,7 @@ pub(crate) fn run(command: &ContextCommand) -> Result<(), Failure> {
             output.whole(&views?, |views| rows(views))?
         }
         Action::Show { context, output } => {
-            let none = || Failure::new(ExitKind::Other, "no context is in use: see `leasehold context list`");
+            let none = || Failure::new(ExitKind::Other, "no context is in use; see `leasehold context list`");
             let name = context.clone().or(Contexts::chosen()?).ok_or_else(none)?;
             output.whole(&view(&contexts, &name)?, facts)?
         }
@@ -103,7 +110,7 @@ pub(crate) fn run(command: &ContextCommand) -> Result<(), Failure> {
 fn add(contexts: &Contexts, name: &str, store: &StoreArguments) -> Result<String, Failure> {
     let Some(source) = store.given_source() else {
         let message =
-            "say where the cluster is: give a profile with -c FILE, or --store with --ca, --cert and --key";
+            "no cluster specified; pass a profile with -c FILE, or --store with --ca, --cert and --key";
         return Err(Failure::new(ExitKind::Usage, message));
     };
     // A wrong profile or certificate is refused now, and not at the first use.
@@ -121,7 +128,7 @@ fn add(contexts: &Contexts, name: &str, store: &StoreArguments) -> Result<String
         let text = profile.to_toml().map_err(|error| other(&error))?;
         contexts.add(name, |file| std::fs::File::create_new(file)?.write_all(text.as_bytes()))?;
     }
-    Ok(format!("Added context {name}. `leasehold context use {name}` has commands go there."))
+    Ok(format!("Added context {name}. To switch to it, run `leasehold context use {name}`."))
 }
 
 fn choose(contexts: &Contexts, name: Option<&str>) -> Result<String, Failure> {
@@ -129,11 +136,10 @@ fn choose(contexts: &Contexts, name: Option<&str>) -> Result<String, Failure> {
     contexts.set_current(name)?;
     if let Some(other) = Contexts::chosen()?.filter(|chosen| Some(chosen.as_str()) != name) {
         output::tell(format_args!(
-            "warning: in this shell commands go to `{other}` until you unset {VARIABLE}"
+            "warning: this shell will keep using context `{other}` until you unset {VARIABLE}"
         ));
     }
-    Ok(name
-        .map_or_else(|| "No context is in use.".to_owned(), |name| format!("Commands go to context {name}.")))
+    Ok(name.map_or_else(|| "No context is in use.".to_owned(), |name| format!("Switched to context {name}.")))
 }
 
 fn view(contexts: &Contexts, name: &str) -> Result<ContextView, Failure> {
@@ -157,7 +163,8 @@ fn view(contexts: &Contexts, name: &str) -> Result<ContextView, Failure> {
 fn rows(views: &[ContextView]) -> String {
     let mut rows = table(["", "context", "store", "profile"]);
     for view in views {
-        let store = if view.problem.is_some() { "cannot be read".to_owned() } else { view.store.join(" ") };
+        let store =
+            if view.problem.is_some() { "(cannot read profile)".to_owned() } else { view.store.join(" ") };
         rows.add_row([if view.in_use { "*" } else { "" }, &view.name, &store, &view.profile]);
     }
     text(&rows)

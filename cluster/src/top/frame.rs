@@ -62,24 +62,24 @@ fn head(board: &Board, source: &str, warnings_max: usize) -> Vec<Line<'static>> 
     let active = status.leases.iter().filter(|of| of.state() == v1::LeaseState::Active);
     let active = active.map(|of| of.count).sum::<u64>() + status.fixed_leases;
     let title = format!(
-        "{}: {} leads (term {}), network version {}, {active} active leases; {source}",
+        "{}: leader {} (term {}), network version {}, {active} active leases; {source}",
         status.cluster, status.leader, status.term, status.network_version
     );
     let age = board.looked_at.map(|at| at.elapsed()).unwrap_or_default();
     let old = (board.problem.is_some() || age > OLD_AFTER).then(|| {
         let why = board.problem.as_deref().unwrap_or("waiting for the store");
         let why = why.split_whitespace().collect::<Vec<_>>().join(" ");
-        format!("These figures are {} old: {why}", span_words(age.as_secs().max(1) * 1000))
+        format!("Last updated {} ago: {why}", span_words(age.as_secs().max(1) * 1000))
     });
     let warnings = status.warnings.iter().take(warnings_max).map(|warning| format!("warning: {warning}"));
     let more = status.warnings.len().saturating_sub(warnings_max);
-    let more = (more > 0).then(|| format!("… and {more} more: `leasehold admin status`"));
+    let more = (more > 0).then(|| format!("… and {more} more; see `leasehold admin status`"));
     let alarms = old.into_iter().chain(warnings).chain(more).map(|text| Line::styled(harmless(&text), ALARM));
     [Line::styled(harmless(&title), Style::new().bold())].into_iter().chain(alarms).collect()
 }
 
 fn answers(board: &Board) -> String {
-    format!("answers/s: {}", board.answers().map_or_else(|| "-".to_owned(), |answers| answers.to_string()))
+    format!("replies/s: {}", board.answers().map_or_else(|| "-".to_owned(), |answers| answers.to_string()))
 }
 
 /// Gives the lines to the sections in turn, as long as they want more.
@@ -145,7 +145,7 @@ mod tests {
     #[test]
     fn a_small_screen_shows_the_fullest_pools_and_the_events() {
         let screen = drawn(&board(), 80, 14);
-        for words in ["pool-96  █████████·  96%  96      100  1.8e19", "(3 of 97)", r"a\u001b[2Jb"]
+        for words in ["pool-96  █████████·  96%  96      100   1.8e19", "(3 of 97)", r"a\u001b[2Jb"]
         {
             assert!(screen.contains(words), "{words}: {screen}");
         }
@@ -155,8 +155,8 @@ mod tests {
 
     #[test]
     fn old_figures_are_called_old_and_any_size_can_be_drawn() {
-        let board = Board { problem: Some("no store node answered:\n  a".into()), ..board() };
-        assert!(drawn(&board, 80, 24).contains(" old: no store node answered: a"));
+        let board = Board { problem: Some("cannot reach any store node:\n  a".into()), ..board() };
+        assert!(drawn(&board, 80, 24).contains(" ago: cannot reach any store node: a"));
         for (width, height) in [(0, 0), (1, 1), (3, 40), (300, 2)] {
             assert_eq!(drawn(&board, width, height).chars().count(), usize::from(width * height));
         }

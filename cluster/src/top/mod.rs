@@ -34,7 +34,7 @@ const QUIT_KEYS: &[u8] = b"qQ\x03\x04";
 /// Arguments of `leasehold top`.
 #[derive(Args, Debug)]
 pub(crate) struct TopCommand {
-    /// Print one frame as text, as without a terminal.
+    /// Print one snapshot and exit (the default without a terminal).
     #[arg(long)]
     once: bool,
     #[command(flatten)]
@@ -92,7 +92,7 @@ async fn show(board: &RefCell<Board>, source: &str) -> io::Result<()> {
         io::stdin().lock().bytes().map_while(Result::ok).find(|key| QUIT_KEYS.contains(key));
         drop(quit);
     });
-    let source = format!("{source}; q quits");
+    let source = format!("{source}; q to quit");
     loop {
         terminal.draw(|screen| frame::draw(&board.borrow(), &source, screen.buffer_mut()))?;
         tokio::select! {

@@ -6,6 +6,7 @@ use leasehold_proto::time::span_words;
 use leasehold_proto::v1;
 
 use crate::admin::board::{Board, in_use, state_of};
+use crate::admin::table::state_label;
 
 /// The cells of a pool's bar.
 const BAR_LEN: u128 = 10;
@@ -38,7 +39,7 @@ fn relationships(status: &v1::StatusAnswer) -> Section {
         )
     };
     alarms_first(
-        &["relationship", "state", "partners", "for", "reason"],
+        &["relationship", "state", "partners", "duration", "reason"],
         status.relationships.iter().map(row),
     )
 }
@@ -46,7 +47,11 @@ fn relationships(status: &v1::StatusAnswer) -> Section {
 fn frontends(board: &Board) -> Section {
     let row = |frontend: &v1::FrontendInfo| {
         let state = state_of(frontend);
-        let mut cells = vec![frontend.name.clone(), state.to_owned()];
+        let label = match (state, frontend.heard) {
+            ("not heard", Some(true)) => "not serving",
+            _ => state_label(state),
+        };
+        let mut cells = vec![frontend.name.clone(), label.to_owned()];
         cells.extend(match board.rates(frontend) {
             Some(rates) => {
                 let [half, most] = rates.waits_us.map(wait);
@@ -63,7 +68,7 @@ fn frontends(board: &Board) -> Section {
         }));
         (state != "live", cells)
     };
-    let header = &["frontend", "state", "in/s", "out/s", "wait 50%", "wait 99%", "dirty", "reserve"];
+    let header = &["frontend", "state", "requests/s", "replies/s", "p50", "p99", "unreported", "reserve"];
     alarms_first(header, board.look.frontends.iter().map(row))
 }
 
@@ -82,7 +87,7 @@ fn pools(pools: &[v1::PoolInfo]) -> Section {
     let mut rows: Vec<_> = pools.iter().map(row).collect();
     rows.sort_by_key(|(percent, _)| Reverse(*percent));
     let rows = rows.into_iter().map(|(percent, cells)| (percent >= NEARLY_FULL_PERCENT, cells));
-    Section { header: &["pool", "fill", "in use", "of", "not granted", "closed"], rows: rows.collect() }
+    Section { header: &["pool", "usage", "in use", "size", "not granted", "closed"], rows: rows.collect() }
 }
 
 fn events(board: &Board) -> Section {
@@ -95,7 +100,10 @@ fn events(board: &Board) -> Section {
         let ago = age(&board.look.status, event.at_ms);
         (event.alarm, vec![event.number.to_string(), ago, event.subject.clone(), what])
     };
-    Section { header: &["event", "ago", "about", "what"], rows: board.events.iter().map(row).collect() }
+    Section {
+        header: &["event", "age", "subject", "description"],
+        rows: board.events.iter().map(row).collect(),
+    }
 }
 
 fn age(status: &v1::StatusAnswer, at_ms: u64) -> String {
@@ -105,7 +113,7 @@ fn age(status: &v1::StatusAnswer, at_ms: u64) -> String {
 fn wait(step_us: Option<u64>) -> String {
     match step_us {
         None => dash(),
-        Some(u64::MAX) => "longer".to_owned(),
+        Some(u64::MAX) => ">5s".to_owned(),
         Some(us) => format!("≤{:?}", std::time::Duration::from_micros(us)),
     }
 }

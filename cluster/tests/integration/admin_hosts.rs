@@ -39,12 +39,12 @@ fn hosts_are_added_imported_exported_and_removed() {
     };
     let write = |name, text: &str| fs::write(folder.path().join(name), text).unwrap();
     write("n.toml", NETWORK);
-    assert!(run("network apply n.toml", 0).0.contains("In effect now"));
+    assert!(run("network apply n.toml", 0).0.contains("Reservation changes are in effect"));
     cluster.wait_serving(&["fe-a"]).unwrap();
 
     let add = "hosts add printer --mac 5254.0012.3456 --options sol_max_rt=3600 --address 2001:db8::";
     assert!(run(&format!("{add}8"), 5).1.contains("host `nas` of the network file"));
-    assert!(run(&format!("{add}9"), 0).0.starts_with("Hosts: 1 added.\nIn effect now"));
+    assert!(run(&format!("{add}9"), 0).0.starts_with("Hosts: 1 added.\nReservation changes are in effect"));
     run(&format!("{add}a"), 5);
     assert_eq!(data(&format!("{add}a --replace"), 0)["changed"], 1);
     assert_eq!(data("hosts --address 2001:db8::a", 0)["hosts"][0]["options"], json!({ "sol_max_rt": 3600 }));
@@ -71,7 +71,7 @@ fn hosts_are_added_imported_exported_and_removed() {
     assert!(run("lease free fd00:1:: --i-made-sure", 5).1.contains("with its length"));
     assert!(run("lease free fd00:1::/56 --i-made-sure", 0).0.contains("fd00:1::/56"));
     let (said, refused) = run("hosts remove printer nas", 5);
-    assert!(said.contains("2001:db8::a stops being reserved") && said.contains("fe-a"), "{said}");
+    assert!(said.contains("2001:db8::a will stop being reserved") && said.contains("fe-a"), "{said}");
     assert!(refused.contains("stands in the network file"), "{refused}");
     assert_eq!(data("hosts --waiting --address 2001:db8::a", 0)["waits"][0]["waits_for"][0]["who"], "fe-a");
 }

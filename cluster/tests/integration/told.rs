@@ -120,7 +120,7 @@ fn a_change_is_told_and_who_sits_at_a_terminal_is_asked_before_clients_lose_thei
         let mut shown = Vec::new();
         let _ = fs::File::from(terminal.master).read_to_end(&mut shown);
         let shown = String::from_utf8_lossy(&shown);
-        assert!(shown.contains("Clients will notice this. Apply it? [y/N]"), "{shown}");
+        assert!(shown.contains("The change will affect clients. Apply it? [y/N]"), "{shown}");
         (output.status.code(), String::from_utf8(output.stderr).unwrap())
     };
     let (code, said) = answered(b"n\n");
@@ -131,7 +131,7 @@ fn a_change_is_told_and_who_sits_at_a_terminal_is_asked_before_clients_lose_thei
     assert_eq!(code, Some(0), "{said}");
     // A script is not asked.
     let output = admin(&["rollback", "1"]).output().unwrap();
-    assert!(output.status.success() && output.stdout == b"Network version 3 is in force.\n", "{output:?}");
+    assert!(output.status.success() && output.stdout == b"Network version 3 is active.\n", "{output:?}");
     let history = String::from_utf8(admin(&["history"]).output().unwrap().stdout).unwrap();
     let notes: Vec<&str> = history.lines().skip(1).filter_map(|line| line.split("  ").last()).collect();
     assert_eq!(

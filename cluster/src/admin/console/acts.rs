@@ -67,7 +67,8 @@ pub(super) async fn act(console: &Console, act: Act) -> Result<Value, Failure> {
                 v1::ReconfigureRequest { whom: Some(whom), message: v1::ReconfigureMessage::Renew.into() };
             let answer = access.call(async |mut store| store.reconfigure(request.clone()).await).await?;
             Vec::from_iter(
-                (answer.leases == 0).then(|| "It has no lease for which it accepted Reconfigure.".to_owned()),
+                (answer.leases == 0)
+                    .then(|| "The client has no lease for which it accepted Reconfigure.".to_owned()),
             )
         }
     };
@@ -78,7 +79,7 @@ pub(super) async fn act(console: &Console, act: Act) -> Result<Value, Failure> {
 async fn need_holder(console: &Console, address: Ipv6Addr, duid: &str) -> Result<(), Failure> {
     match lease_at(console, &address.octets()).await? {
         Some(info) if hex(duid_of(&info)) != duid => {
-            Err(other(format!("nothing was changed, since another client has {address} by now")))
+            Err(other(format!("{address} has since been assigned to another client; nothing was changed")))
         }
         _ => Ok(()),
     }

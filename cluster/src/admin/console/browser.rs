@@ -14,12 +14,13 @@ pub(super) fn open(link: &str, port: u16) -> Option<NamedTempFile> {
     let is_set = |name: &&str| var_os(name).is_some_and(|value| !value.is_empty());
     if !["BROWSER", "DISPLAY", "WAYLAND_DISPLAY"].iter().any(is_set) {
         output::tell(format_args!(
-            "This machine shows no browser. On yours, run `ssh -N -L {port}:127.0.0.1:{port} THIS-MACHINE`, and open the link."
+            "No display found. On your own machine, run `ssh -N -L {port}:127.0.0.1:{port} THIS-MACHINE` \
+             and open the link there."
         ));
         return None;
     }
     let failed =
-        |error| output::tell(format_args!("No browser could be opened ({error}): open the link yourself."));
+        |error| output::tell(format_args!("Cannot start a browser ({error}). Open the link manually."));
     launch(link).map_err(failed).ok()
 }
 
@@ -39,7 +40,7 @@ fn launch(link: &str) -> io::Result<NamedTempFile> {
     let mut started = browser.process_group(0).spawn()?;
     std::thread::spawn(move || {
         if !started.wait().is_ok_and(|status| status.success()) {
-            output::tell("The browser ended with an error: open the link yourself.");
+            output::tell("The browser exited with an error. Open the link manually.");
         }
     });
     Ok(file)

@@ -28,7 +28,8 @@ pub(super) struct Guard(String);
 impl Guard {
     pub(super) fn new() -> Result<Self, Failure> {
         let mut key = [0; 16];
-        getrandom::fill(&mut key).map_err(|error| super::other(format!("no random numbers: {error}")))?;
+        getrandom::fill(&mut key)
+            .map_err(|error| super::other(format!("cannot generate an access key: {error}")))?;
         Ok(Self(hex(&key)))
     }
 

@@ -32,10 +32,10 @@ use overview::Overview;
 /// Arguments of `leasehold console`.
 #[derive(Args, Debug)]
 pub(crate) struct ConsoleCommand {
-    /// The port on 127.0.0.1, as for `ssh -L` [default: a free one].
+    /// Port to listen on at 127.0.0.1 [default: any free port].
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     port: u16,
-    /// Only print the link, and open no browser.
+    /// Print the link without opening a browser.
     #[arg(long)]
     no_browser: bool,
     #[command(flatten)]
@@ -79,17 +79,19 @@ async fn serve(command: &ConsoleCommand, console: Rc<Console>) -> Result<(), Fai
     // A wrong address or certificate is told as by any other command.
     overview::look(&console.overview, &looking).await?;
     let no_port =
-        |error| other(format!("cannot listen on 127.0.0.1:{}: {error}; give another --port", command.port));
+        |error| other(format!("cannot listen on 127.0.0.1:{}: {error}; choose another --port", command.port));
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, command.port)).await.map_err(no_port)?;
     let port = listener.local_addr().map_err(no_port)?.port();
-    let catch = |kind| signal(kind).map_err(|error| other(format!("cannot wait for signals: {error}")));
+    let catch =
+        |kind| signal(kind).map_err(|error| other(format!("cannot install signal handlers: {error}")));
     let (mut terminate, mut interrupt) = (catch(SignalKind::terminate())?, catch(SignalKind::interrupt())?);
     let mut hangup = catch(SignalKind::hangup())?;
 
     let link = format!("http://127.0.0.1:{port}/#key={}", console.guard.key());
     output::print(&link)?;
     output::tell(format_args!(
-        "This is the console of {}. Keep the link to yourself: it gives the rights of your certificate. Ctrl-C ends it.",
+        "Console running for {}. Do not share the link: it grants the permissions of your certificate. \
+         Press Ctrl-C to stop.",
         console.source
     ));
     let _launcher = if command.no_browser { None } else { browser::open(&link, port) };

@@ -80,7 +80,7 @@ fn problems(asked: &Text) -> Value {
 }
 
 fn read(text: &str) -> Result<Checked<NetworkConfig>, Failure> {
-    NetworkConfig::check_text("the text", text).map_err(wrong_file)
+    NetworkConfig::check_text("network file", text).map_err(wrong_file)
 }
 
 async fn plan(console: &Console, edit: Edit) -> Result<Plan, Failure> {
@@ -88,7 +88,7 @@ async fn plan(console: &Console, edit: Edit) -> Result<Plan, Failure> {
     // To the store, version 0 means whichever is there.
     if edit.base == 0 && plan.based_on > 0 {
         return Err(other(format!(
-            "somebody has applied version {} meanwhile: look at it first",
+            "version {} was applied while you were editing; review it first",
             plan.based_on
         )));
     }
@@ -122,7 +122,7 @@ pub(super) async fn review(console: &Console, edit: Edit) -> Result<Value, Failu
 pub(super) async fn apply(console: &Console, edit: Edit) -> Result<Value, Failure> {
     let (agreed, plan) = (edit.agreed, plan(console, edit).await?);
     if plan.is_felt && !agreed {
-        return Err(other("nothing was changed, since by now clients would notice it: review it again"));
+        return Err(other("nothing was changed: this edit would now affect clients; review it again"));
     }
     let applied = plan.carry_out(&console.access, None).await?;
     Ok(json!({ "version": applied.version, "said": view::applied(&applied) }))

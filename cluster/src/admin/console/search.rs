@@ -95,7 +95,7 @@ impl Best<Found> {
     }
 
     fn add_holdings(&mut self, by: &'static str, answer: Result<v1::FindHoldingsAnswer, AdminError>) {
-        let problem = answer.as_ref().err().map(|error| format!("the history was not searched: {error}"));
+        let problem = answer.as_ref().err().map(|error| format!("cannot search the lease history: {error}"));
         // A node need not keep a history.
         self.problem = problem.filter(|words| !words.contains("keeps no history"));
         for holding in answer.into_iter().flat_map(|answer| answer.holdings).rev() {
@@ -112,7 +112,7 @@ fn whole(by: &'static str) -> Fit {
 
 pub(super) async fn search(console: &Console, asked: &Asked) -> Result<Value, Failure> {
     if asked.text.len() > TEXT_LEN_MAX {
-        return Err(unclear(format!("a search may have {TEXT_LEN_MAX} octets: shorten it")));
+        return Err(unclear(format!("the search text exceeds {TEXT_LEN_MAX} bytes; shorten it")));
     }
     let (needle, mut clients) = (Needle::new(&asked.text), Best::new());
     if let Some(address) = needle.address {
@@ -183,10 +183,11 @@ async fn by_duid(console: &Console, duid: &Duid, clients: &mut Best<Found>) -> R
 async fn read_through(console: &Console, needle: &Needle, clients: &mut Best<Found>) -> Result<(), Failure> {
     let request = v1::ListLeasesRequest { stale: console.stale(), ..Default::default() };
     let mut leases = console.access.call(async |mut store| store.list_leases(request.clone()).await).await?;
-    let broken = |why: &str| other(format!("the store broke the search off ({why}): search again"));
+    let broken = |why: &str| other(format!("the search was interrupted ({why}); try again"));
     while clients.whole.len() <= FOUND_MAX {
-        let next =
-            tokio::time::timeout(SILENCE, leases.message()).await.map_err(|_| broken("it is silent"))?;
+        let next = tokio::time::timeout(SILENCE, leases.message())
+            .await
+            .map_err(|_| broken("timed out waiting for the store"))?;
         let Some(info) = next.map_err(|status| broken(status.message()))? else { break };
         if let Some(fit) = needle.in_lease(&info) {
             clients.add_lease(fit, &info);

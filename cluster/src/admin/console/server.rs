@@ -83,20 +83,23 @@ async fn answer(console: &Rc<Console>, request: Request<Incoming>) -> Response<B
     if !guard::is_from_here(&head.headers) {
         return refusal(
             StatusCode::FORBIDDEN,
-            "only the console's own page may ask, at 127.0.0.1 or localhost",
+            "requests must come from the console page at 127.0.0.1 or localhost",
         );
     }
     let Some(name) = head.uri.path().strip_prefix("/api/").filter(|_| head.method == Method::POST) else {
         return match FILES.iter().find(|file| file.0 == head.uri.path() && head.method == Method::GET) {
             Some((_, kind, content)) => response(StatusCode::OK, kind, whole(*content)),
-            None => refusal(StatusCode::NOT_FOUND, "there is no such page"),
+            None => refusal(StatusCode::NOT_FOUND, "page not found"),
         };
     };
     if !console.guard.has_key(&head.headers) {
-        return refusal(StatusCode::UNAUTHORIZED, "open the link that `leasehold console` has printed");
+        return refusal(
+            StatusCode::UNAUTHORIZED,
+            "missing or invalid access key; open the link printed by `leasehold console`",
+        );
     }
     let Ok(body) = Limited::new(body, OCTETS_MAX.try_into().unwrap_or(usize::MAX)).collect().await else {
-        let message = format!("a request may have {} MiB, and must come whole", OCTETS_MAX >> 20);
+        let message = format!("the request is incomplete or exceeds {} MiB", OCTETS_MAX >> 20);
         return refusal(StatusCode::PAYLOAD_TOO_LARGE, &message);
     };
     call(console, name, &body.to_bytes()).await.unwrap_or_else(|failure| {
@@ -126,14 +129,14 @@ async fn call(console: &Rc<Console>, name: &str, body: &[u8]) -> Result<Response
         "trace" => {
             return Ok(response(StatusCode::OK, "application/jsonl", trace::start(console, &read(body)?)?));
         }
-        _ => return Ok(refusal(StatusCode::NOT_FOUND, "there is no such call")),
+        _ => return Ok(refusal(StatusCode::NOT_FOUND, "unknown API endpoint")),
     };
     make_harmless(&mut answer);
     Ok(json_response(StatusCode::OK, &answer))
 }
 
 fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
-    serde_json::from_slice(body).map_err(|error| unclear(format!("the request cannot be read: {error}")))
+    serde_json::from_slice(body).map_err(|error| unclear(format!("invalid request: {error}")))
 }
 
 /// Spells out the characters that are not seen, or that turn the text around them.

@@ -39,13 +39,13 @@ pub(super) fn start(console: &Rc<Console>, whom: &Whom) -> Result<Body, Failure>
         Whom::LinkLayer(text) => hex_octets(text)
             .filter(|octets| octets.len() <= LINK_LAYER_LEN_MAX)
             .map(TracedClient::LinkLayer)
-            .ok_or_else(|| unclear("write a hardware address as 02:00:5e:10:00:01"))?,
+            .ok_or_else(|| unclear("expected a hardware address such as 02:00:5e:10:00:01"))?,
         Whom::Peer(address) => TracedClient::Peer(address.to_bits()),
     };
     static PLACES: Semaphore = Semaphore::const_new(AT_ONCE_MAX);
-    let place = PLACES
-        .try_acquire()
-        .map_err(|_| other(format!("{AT_ONCE_MAX} traces run in other tabs: stop one of them")))?;
+    let place = PLACES.try_acquire().map_err(|_| {
+        other(format!("{AT_ONCE_MAX} traces are already running in other tabs; stop one of them"))
+    })?;
     let (console, (lines, mut read)) = (Rc::clone(console), mpsc::channel::<Value>(16));
     tokio::task::spawn_local(async move {
         let send = async |line: &Line| {

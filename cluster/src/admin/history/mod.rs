@@ -24,22 +24,24 @@ const GAP_MIN_MS: u64 = 500;
 #[derive(Args, Debug)]
 #[command(
     group(ArgGroup::new("something").args(["address", "duid", "at", "from", "until"]).required(true).multiple(true)),
-    after_help = "A TIME is \"2026-03-01 14:30\" in this machine's time zone, 2026-03-01T13:30:00Z, a date, or how long ago: 2h, 3d."
+    after_help = "TIME is a local time (\"2026-03-01 14:30\"), a timestamp (2026-03-01T13:30:00Z), a date, or \
+        a duration before now (2h, 3d). A date covers the whole day, and a time without seconds \
+        covers the whole minute."
 )]
 pub(super) struct HistoryArguments {
-    /// Who had this address, or the delegated prefix that it lies in.
+    /// Show the clients that had this address, or a delegated prefix containing it.
     #[arg(value_parser = parse_asked, conflicts_with = "duid")]
     address: Option<Asked>,
-    /// What this client had: its DUID in hexadecimal, with colons, dashes or neither.
+    /// Show this client's leases (DUID in hex; colons or dashes are optional).
     #[arg(long, value_parser = client::parse_duid)]
     duid: Option<Duid>,
-    /// At this moment.
+    /// Time to look up.
     #[arg(long, value_name = "TIME", value_parser = moment::parse, conflicts_with_all = ["from", "until"])]
     at: Option<TimeSpan>,
-    /// From this moment on.
+    /// Start of the period to search.
     #[arg(long, value_name = "TIME", value_parser = moment::parse)]
     from: Option<TimeSpan>,
-    /// Up to this moment.
+    /// End of the period to search.
     #[arg(long, value_name = "TIME", value_parser = moment::parse)]
     until: Option<TimeSpan>,
 }
@@ -63,7 +65,7 @@ impl HistoryArguments {
             until_unix_ms: self.until.map_or(u64::MAX, |until| until.until_unix_ms),
         };
         if during.from_unix_ms > during.until_unix_ms {
-            return Err(Failure::new(ExitKind::Usage, "--from is later than --until: exchange them"));
+            return Err(Failure::new(ExitKind::Usage, "--from must not be later than --until"));
         }
         Ok(self.at.or(self.from.or(self.until).map(|_| during)))
     }
@@ -118,20 +120,18 @@ pub(super) async fn act(
     tell_outages(&answer.outages);
     tell_beginning(&answer, during);
     if answer.more {
-        output::tell(
-            "warning: later holdings are left out, since there are too many: ask for a shorter span",
-        );
+        output::tell("warning: too many results, so later assignments are omitted; search a shorter period");
     }
     if let Some(Asked { first, is_prefix: true }) = asked.address {
         output::tell(format_args!(
-            "note: this tells who had {first}, the first address of the prefix. For other leases inside it, ask for \
-             each address, or list all changes with --from and --until alone"
+            "note: the results cover only {first}, the first address of the prefix. To find other leases \
+             in the prefix, query each address, or list all changes by passing only --from and --until"
         ));
     }
     if answer.holdings.is_empty() {
         let asked_for = during.map(|span| format!(" {}", span_text(span))).unwrap_or_default();
         output::tell(
-            client::hint(asked.duid.as_ref()).unwrap_or_else(|| format!("nothing is on record{asked_for}")),
+            client::hint(asked.duid.as_ref()).unwrap_or_else(|| format!("no records found{asked_for}")),
         );
     }
     let view = |holding: &v1::Holding| HoldingView {
@@ -180,7 +180,7 @@ async fn changes(
             tell_missing(&piece.node, &piece.missing);
             tell_outages(&piece.outages);
         }
-        let mut rows = table(["at", "change", "lease", "ia", "duid", "link", "relay", "port"]);
+        let mut rows = table(["time", "change", "lease", "ia", "duid", "link", "relay", "port"]);
         let mut lines = Vec::new();
         for change in &piece.changes {
             let shown = ShownChange::from(change);
@@ -246,28 +246,29 @@ pub(super) fn is_told(gap: &TimeSpan) -> bool {
 
 fn tell_missing(node: &str, missing: &[TimeSpan]) {
     for gap in missing.iter().filter(|gap| is_told(gap)) {
-        output::tell(format_args!("warning: {node} has no history {}", span_text(*gap)));
+        output::tell(format_args!("warning: {node} has no lease history {}", span_text(*gap)));
     }
 }
 
 /// Of what was given before the history begins, it knows only what changed later or is still in force.
 fn tell_beginning(answer: &v1::FindHoldingsAnswer, during: Option<TimeSpan>) {
     let (node, from) = (&answer.node, answer.recorded_from_unix_ms);
-    let begins = format!("the history of {node} begins at {}", moment::text(from));
+    let begins = format!("the lease history on {node} starts at {}", moment::text(from));
     if answer.holdings.iter().any(|holding| holding.from_unix_ms < from) {
         output::tell(format_args!(
-            "warning: {begins}. A holding that began earlier is shown with the first port on record, and may have had another"
+            "warning: {begins}. Assignments that started earlier show the first recorded relay port, \
+             which may not be the original one"
         ));
     } else if during.is_none() || answer.holdings.is_empty() {
-        output::tell(format_args!("note: {begins}, and may lack a fixed lease that was last renewed before"));
+        output::tell(format_args!("note: {begins}; fixed leases last renewed before then may be missing"));
     }
 }
 
 fn tell_outages(outages: &[TimeSpan]) {
     for outage in outages {
         output::tell(format_args!(
-            "warning: the store was out of service {}: what happened then is recorded late or not at all, and the \
-             leases of that time may be shown to end later than they did",
+            "warning: the store was unavailable {}. Changes in that period were recorded late or not at \
+             all, so leases may appear to end later than they did",
             span_text(*outage)
         ));
     }

@@ -12,9 +12,7 @@ pub(super) fn parse(text: &str) -> Result<TimeSpan, String> {
     // A misspelt zone would silently mean UTC, and so another holder.
     let zone = match (TimeZone::try_system(), std::env::var("TZ")) {
         (Err(_), Ok(name)) => {
-            return Err(format!(
-                "TZ is `{name}`, which is no time zone of this machine: name one, as Europe/Berlin or UTC"
-            ));
+            return Err(format!("unknown time zone `{name}` in TZ; use a name such as Europe/Berlin or UTC"));
         }
         (zone, _) => zone.unwrap_or(TimeZone::UTC),
     };
@@ -24,14 +22,15 @@ pub(super) fn parse(text: &str) -> Result<TimeSpan, String> {
 fn parse_in(text: &str, now: Timestamp, zone: &TimeZone) -> Result<TimeSpan, String> {
     let unreadable = || {
         format!(
-            "`{text}` is no time: write \"2026-03-01 14:30\" (in this machine's time zone), 2026-03-01T13:30:00Z, 2026-03-01, \
-             or how long ago, as 2h or 3d"
+            "`{text}` is not a valid time; use \"2026-03-01 14:30\" (local time), 2026-03-01T13:30:00Z, \
+             2026-03-01, or a duration before now such as 2h or 3d"
         )
     };
     let local = |moment: DateTime| {
         let twice = |_| {
             format!(
-                "`{text}` is there twice or not at all, since the clocks were changed: add the offset, as +01:00"
+                "`{text}` is ambiguous or does not exist because of a clock change; add a UTC offset such \
+                 as +01:00"
             )
         };
         zone.to_ambiguous_timestamp(moment).unambiguous().map_err(twice)
@@ -127,7 +126,7 @@ mod tests {
             assert_eq!(read(text), Ok((at, 60_000)), "{text}");
         }
         assert_eq!(read("2026-03-29").map(|(_, length)| length), Ok(23 * 3_600_000));
-        assert!(read("2026-10-25 02:30").unwrap_err().contains("there twice"));
+        assert!(read("2026-10-25 02:30").unwrap_err().contains("is ambiguous"));
         for text in [
             "",
             "yesterday",
@@ -137,7 +136,7 @@ mod tests {
             "99999999999d",
             "Sun, 1 Mar 2026 14:30:00 CET",
         ] {
-            assert!(read(text).unwrap_err().contains("is no time"), "{text}");
+            assert!(read(text).unwrap_err().contains("is not a valid time"), "{text}");
         }
     }
 }

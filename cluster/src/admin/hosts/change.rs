@@ -118,7 +118,7 @@ impl Changes {
             .map(|(count, what)| format!("{count} {what}"))
             .collect();
         match &self.waits {
-            _ if counts.is_empty() => "The file has no hosts.".to_owned(),
+            _ if counts.is_empty() => "The file contains no host reservations.".to_owned(),
             Some(waits) if self.taken() > 0 => {
                 format!("Hosts: {}.\n{}", counts.join(", "), waits::summary(waits))
             }
@@ -150,7 +150,10 @@ impl Changes {
         };
         let mut lines: Vec<String> = self.refused.iter().take(TOLD_MAX).map(line).collect();
         if self.refused.len() > TOLD_MAX {
-            lines.push(format!("and {} more: --output json lists all", self.refused.len() - TOLD_MAX));
+            lines.push(format!(
+                "and {} more; use --output json to list them all",
+                self.refused.len() - TOLD_MAX
+            ));
         }
         Err(Failure::new(
             if file.is_some() { ExitKind::Configuration } else { ExitKind::Refused },
@@ -228,7 +231,7 @@ pub(super) async fn import(
     }
     if sent.is_err() && changes.taken() > 0 {
         output::tell(format_args!(
-            "{} hosts went in. Import the same file again for the rest.",
+            "{} host reservations were imported. Run the import again to add the rest.",
             changes.taken()
         ));
     }

@@ -76,13 +76,14 @@ impl Header {
         let starts = std::iter::once(0).chain(text.match_indices('\n').map(|(at, _)| at + 1)).take(LINES_MAX);
         let tried = starts
             .flat_map(|at| separators.iter().filter_map(move |separator| Self::read(text, at, *separator)));
-        let header = tried.min_by_key(|header| std::cmp::Reverse(header.keys.iter().flatten().count())).ok_or(
-            "has no header: one of its first lines must name the columns, as `name,mac,address`, with one of `duid`, `mac`, \
-             `interface_id`, `remote_id` and `subscriber_id`",
-        )?;
+        let header =
+            tried.min_by_key(|header| std::cmp::Reverse(header.keys.iter().flatten().count())).ok_or(
+                "no header found; expected a row of column names near the top, such as `name,mac,address`, \
+                 that includes `duid`, `mac`, `interface_id`, `remote_id` or `subscriber_id`",
+            )?;
         let is_twice = |key: &&str| header.keys.iter().filter(|other| **other == Some(*key)).count() > 1;
         match header.keys.iter().flatten().copied().find(is_twice) {
-            Some(key) => Err(format!("has two columns for `{key}`: merge them, or give one another title")),
+            Some(key) => Err(format!("found two columns for `{key}`; merge them or rename one")),
             None => Ok(header),
         }
     }
@@ -140,7 +141,7 @@ impl Header {
         };
         let line = text[..self.at].lines().position(is_host)? + 1;
         Some(format!(
-            "line {line} stands above the header and is not read: if it is a host, move the header to the top"
+            "ignoring line {line} above the header; if it is a reservation, move the header to the top"
         ))
     }
 
@@ -153,7 +154,7 @@ impl Header {
             .filter(|(title, key)| key.is_none() && !title.trim().is_empty());
         unread.map(|(title, _)| {
             let missing = COLUMNS.iter().map(|(key, _)| *key).filter(|key| !self.keys.contains(&Some(key)));
-            format!("column `{}` is not read{}", title.trim(), did_you_mean(&plain(title), missing))
+            format!("ignoring column `{}`{}", title.trim(), did_you_mean(&plain(title), missing))
         })
     }
 }

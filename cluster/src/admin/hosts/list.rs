@@ -21,16 +21,16 @@ use crate::progress::Counter;
 
 #[derive(Args, Debug, Default, PartialEq)]
 pub(super) struct Filter {
-    /// The host of this name.
+    /// Show only the reservation with this name.
     #[arg(long)]
     name: Option<String>,
-    /// Hosts that have this address, or something in this prefix.
+    /// Show only reservations that overlap this address or prefix.
     #[arg(long)]
     address: Option<Prefix>,
-    /// Only reservations that wait to begin or to end, and their hosts.
+    /// Show only reservations that are waiting to take effect or to end.
     #[arg(long)]
     waiting: bool,
-    /// List at most this number of hosts, and of waits.
+    /// List at most N reservations and N pending changes.
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     limit: usize,
 }
@@ -123,7 +123,7 @@ pub(super) async fn list(
 }
 
 fn lines(view: &ListView) -> String {
-    let mut rows = table(["host", "source", "link", "known by", "reserved", "settings"]);
+    let mut rows = table(["host", "source", "link", "identifier", "reserved", "settings"]);
     for host in &view.hosts {
         let [mut name, mut link, mut known_by, mut reserved, mut settings] = [const { Vec::new() }; 5];
         for (key, value) in &host.values {

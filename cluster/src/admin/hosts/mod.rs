@@ -44,70 +44,83 @@ impl HostsCommand {
 
 #[derive(Debug, Subcommand)]
 enum HostsAction {
-    /// The hosts of the store and of the network file, and the reservations that wait.
+    /// List host reservations and pending changes (the default).
+    ///
+    /// Includes reservations from both the store and the network file.
     List(list::Filter),
-    /// Add a host to the store.
+    /// Add a host reservation to the store.
+    ///
+    /// Identify the client by its DUID, its hardware address, or the options that its relay adds. If the
+    /// reservation cannot take effect immediately, for example because the address is leased to another
+    /// client, the command reports how long it will take.
     Add(Box<NewHost>),
-    /// Remove hosts from the store.
+    /// Remove host reservations from the store.
     Remove {
-        /// Their names.
+        /// Reservation names.
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
     },
-    /// Add the hosts of a CSV file. Each takes the place of its namesake, and all others stay.
+    /// Import host reservations from a CSV file.
+    ///
+    /// Each row replaces any reservation of the same name. Reservations that are not in the file are kept. If
+    /// some rows are invalid, the others are still imported and the exit code is 3.
     Import {
-        /// The file.
+        /// CSV file with a header row, such as `name,mac,address`.
         file: PathBuf,
     },
-    /// Print the hosts of the store as CSV, which `import` reads.
+    /// Print the store's host reservations as CSV.
+    ///
+    /// The output can be read by `import`. Reservations in the network file are not included.
     Export,
 }
 
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("known_by").args(KNOWN_BY).required(true).multiple(true)))]
 struct NewHost {
-    /// Its name: small letters, digits, `-` and `.`.
+    /// Reservation name (lowercase letters, digits, `-` and `.`).
     name: String,
-    /// Its DUID in hexadecimal.
+    /// Client DUID in hex.
     #[arg(long, conflicts_with = "link_layer")]
     duid: Option<String>,
-    /// Its hardware address, as a relay tells it or as its DUID holds it.
+    /// Client hardware address, as reported by the relay or contained in the DUID.
     #[arg(long, visible_alias = "mac", value_name = "MAC")]
     link_layer: Option<String>,
-    /// The Interface-Id that its relay tells: text, or hexadecimal after 0x.
+    /// Interface-Id sent by the relay (a string, or hex prefixed with 0x).
     #[arg(long, value_name = "ID")]
     interface_id: Option<String>,
-    /// The Remote-Id that its relay tells.
+    /// Remote-Id sent by the relay.
     #[arg(long, value_name = "ENTERPRISE:ID")]
     remote_id: Option<String>,
-    /// The Subscriber-Id that its relay tells.
+    /// Subscriber-Id sent by the relay.
     #[arg(long, value_name = "ID")]
     subscriber_id: Option<String>,
-    /// Its link, if that does not follow from its addresses.
+    /// Link name, if it cannot be inferred from the reserved addresses.
     #[arg(long)]
     link: Option<String>,
-    /// A fixed address; may be repeated.
+    /// Address to reserve (repeatable).
     #[arg(long)]
     address: Vec<String>,
-    /// A fixed delegated prefix; may be repeated.
+    /// Delegated prefix to reserve (repeatable).
     #[arg(long)]
     prefix: Vec<String>,
-    /// The domain name that it is told.
+    /// Domain name to assign to the client.
     #[arg(long)]
     hostname: Option<String>,
-    /// As 12h, or infinite.
-    #[arg(long, value_name = "SPAN")]
+    /// Preferred lifetime, such as 12h or infinite.
+    #[arg(long, value_name = "DURATION")]
     preferred_lifetime: Option<String>,
-    /// As 1d, or infinite.
-    #[arg(long, value_name = "SPAN")]
+    /// Valid lifetime, such as 1d or infinite.
+    #[arg(long, value_name = "DURATION")]
     valid_lifetime: Option<String>,
-    /// A class of which it is a member; may be repeated.
+    /// Class to assign the client to (repeatable).
     #[arg(long)]
     class: Vec<String>,
-    /// Its options as in the network file, with commas between them: 'dns_servers = ["2001:db8::53"]'.
+    /// Comma-separated DHCP options in network file syntax.
+    ///
+    /// Example: 'dns_servers = ["2001:db8::53"]'
     #[arg(long, value_name = "TOML")]
     options: Option<String>,
-    /// Take the place of the host of this name. Nothing of that one is kept.
+    /// Replace any reservation of the same name, discarding all of its settings.
     #[arg(long)]
     replace: bool,
 }
@@ -145,7 +158,7 @@ pub(super) async fn act(
         None => list::list(command, access, &hosts.filter).await,
         Some(_) if hosts.filter != list::Filter::default() => Err(Failure::new(
             ExitKind::Usage,
-            "--name, --address, --waiting and --limit choose what is listed: write them after `list`",
+            "--name, --address, --waiting and --limit are list filters; put them after `list`",
         )),
         Some(HostsAction::List(filter)) => list::list(command, access, filter).await,
         Some(HostsAction::Export) => list::export(access, command.stale).await,

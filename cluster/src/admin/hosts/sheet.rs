@@ -33,8 +33,8 @@ pub(super) struct Row {
 pub(super) fn read(path: &Path) -> Result<(String, bool), String> {
     let mut octets = Vec::new();
     let read = File::open(path).and_then(|file| file.take(OCTETS_MAX + 1).read_to_end(&mut octets));
-    if read.map_err(|error| format!("cannot be read: {error}"))? as u64 > OCTETS_MAX {
-        return Err(format!("is longer than {} MiB: import it in parts", OCTETS_MAX >> 20));
+    if read.map_err(|error| format!("cannot read the file: {error}"))? as u64 > OCTETS_MAX {
+        return Err(format!("the file exceeds {} MiB; split it and import each part", OCTETS_MAX >> 20));
     }
     spreadsheet_text(&octets)
 }
@@ -58,7 +58,8 @@ impl<'t> Sheet<'t> {
     /// Takes what [`read`] gives.
     pub(super) fn new(text: &'t str, is_guessed: bool) -> Result<Self, String> {
         let header = Header::find(text)?;
-        let guess = is_guessed.then(|| "is not Unicode, and was read as Windows-1252".to_owned());
+        let guess =
+            is_guessed.then(|| "the file is not valid Unicode; reading it as Windows-1252".to_owned());
         Ok(Self {
             text,
             reader: reader(&text[header.at..], header.separator),
@@ -75,8 +76,8 @@ impl<'t> Sheet<'t> {
     pub(super) fn notes(&self) -> impl Iterator<Item = String> {
         let of_rows = self.about_rows.values().map(|(first, more)| match more {
             0 => first.clone(),
-            1 => format!("{first} (likewise in 1 more row)"),
-            _ => format!("{first} (likewise in {more} more rows)"),
+            1 => format!("{first} (and 1 similar row)"),
+            _ => format!("{first} (and {more} similar rows)"),
         });
         self.about_file.iter().map(|note| format!(" warning: {note}")).chain(of_rows)
     }
@@ -110,15 +111,19 @@ impl<'t> Sheet<'t> {
             let mut host = v1::Host::default();
             let lines = raw.lines().count();
             let error = if lines > 1 && !has_closed_quotes(raw, self.header.separator) {
-                Some(format!(
-                    "has a quotation mark that is not closed, so {lines} lines were not read: close it"
-                ))
+                Some(format!("unclosed quotation mark; {lines} lines were skipped"))
             } else if is_comment {
-                self.note("comment", "begins with `#`, and is left out");
+                self.note("comment", "skipping a row that starts with `#`");
                 continue;
             } else {
                 if lines > 1 && self.is_like_rows(raw) {
-                    self.note("rows", format_args!("quotation marks make one row of {lines} lines: if these are {lines} hosts, remove the marks"));
+                    self.note(
+                        "rows",
+                        format_args!(
+                            "quotation marks join {lines} lines into one row; remove them if these are \
+                             separate reservations"
+                        ),
+                    );
                 }
                 self.fill(&mut host, &record, notation).and_then(|()| self.name(&mut host)).err()
             };
@@ -140,10 +145,8 @@ impl<'t> Sheet<'t> {
         notation: &mut HostNotation,
     ) -> Result<(), String> {
         if record.iter().skip(self.header.keys.len()).any(|cell| !trimmed(cell).is_empty()) {
-            return Err(
-                "has more cells than the header: put a cell that holds the separator into quotation marks"
-                    .to_owned(),
-            );
+            return Err("the row has more cells than the header; quote any cell that contains the separator"
+                .to_owned());
         }
         let mut cells = Vec::new();
         for ((key, title), cell) in self.header.keys.iter().zip(&self.header.titles).zip(record) {
@@ -153,7 +156,7 @@ impl<'t> Sheet<'t> {
         }
         if ["duid", "link_layer"].iter().all(|wanted| cells.iter().any(|(key, _)| key == wanted)) {
             cells.retain(|(key, _)| *key != "link_layer");
-            self.note("both", "has a DUID and a hardware address: the host is known by the DUID");
+            self.note("both", "the row has both a DUID and a hardware address; using the DUID");
         }
         let errors: Vec<String> =
             cells.iter().filter_map(|(key, text)| notation.set(host, key, text).err()).collect();
@@ -162,18 +165,24 @@ impl<'t> Sheet<'t> {
         }
         if !cells.iter().any(|(key, _)| crate::config::KNOWN_BY.contains(key)) {
             return Err(
-                "names no client: give its DUID, its hardware address, or what its relay says".to_owned()
+                "missing client identifier; add a DUID, hardware address, Interface-Id, Remote-Id or \
+                 Subscriber-Id"
+                    .to_owned(),
             );
         }
         if cells.iter().all(|(key, _)| key.ends_with("_id") || key.ends_with("_lifetime")) {
-            return Err("has no name, link, address or option, so it may be a total or a remark: if it is a host, name it"
-                .to_owned());
+            return Err(
+                "the row has no name, link, address or option and looks like a total or a comment; if \
+                 it is a reservation, add a name"
+                    .to_owned(),
+            );
         }
         if let Some((_, text)) =
             cells.iter().find(|(key, text)| key.ends_with("_id") && has_needless_point(text))
         {
             let words = format!(
-                "`{text}` may be a number to which a program added `.0`: it is kept, and relays must send it so"
+                "`{text}` may be a number to which a spreadsheet added `.0`; the relay must send exactly \
+                 this value to match"
             );
             self.note("point", words);
         }
@@ -182,12 +191,12 @@ impl<'t> Sheet<'t> {
             && let Some(title) = self.header.unread_with_addresses(record)
         {
             return Err(format!(
-                "column `{title}` holds an IPv6 address and is not read: if that is the host's, call the column \
-                 `addresses` or `prefixes`; otherwise remove it"
+                "ignored column `{title}` contains an IPv6 address; rename the column to `addresses` or \
+                 `prefixes` to reserve the address, or else remove the column"
             ));
         }
         if host.encoded_len() > HOST_OCTETS_MAX {
-            return Err("is far too long for a host: put options into a class".to_owned());
+            return Err("the reservation is too large; move its options into a class".to_owned());
         }
         if let Some(odd) = odd_duid(host) {
             self.note("duid", odd);
@@ -201,14 +210,15 @@ impl<'t> Sheet<'t> {
             self.note(
                 "name",
                 format_args!(
-                    "the host is called `{name}`: a name is needed, and may have only small letters, digits, `-` and `.`"
+                    "missing or invalid name, using `{name}`; names may contain only lowercase letters, \
+                     digits, `-` and `.`"
                 ),
             );
             host.name = name;
         }
         match *self.names.entry(host.name.clone()).or_insert(self.line) {
             first if first == self.line => Ok(()),
-            first => Err(format!("line {first} has this name already: merge the two rows, or rename one")),
+            first => Err(format!("line {first} already uses this name; merge the two rows or rename one")),
         }
     }
 }
@@ -248,7 +258,7 @@ pub(super) fn odd_duid(host: &v1::Host) -> Option<String> {
     let duid = Duid::new(&host.duid).ok()?;
     if duid.looks_like_link_layer() {
         return Some(format!(
-            "DUID `{duid}` looks like a hardware address: give it as the link-layer address"
+            "DUID `{duid}` looks like a hardware address; use --mac or the `mac` column instead"
         ));
     }
     duid.odd_form().map(|odd| format!("DUID `{duid}` {odd}"))

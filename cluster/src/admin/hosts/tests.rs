@@ -61,8 +61,14 @@ fn bad_rows_are_named_by_line_and_the_rest_is_read() {
     for end in ["\n", "\r\n"] {
         let (hosts, refused, _) = read(text.replace('\n', end));
         assert_eq!(hosts.iter().map(|host| &host.name).collect::<Vec<_>>(), ["a", "f"]);
-        let reasons =
-            ["6: link_layer", "7: link_layer", "8: line 3", "9: names no", "10: has more", "12: has a quot"];
+        let reasons = [
+            "6: link_layer",
+            "7: link_layer",
+            "8: line 3",
+            "9: missing client",
+            "10: the row has more",
+            "12: unclosed quot",
+        ];
         assert!(
             refused.len() == 6 && refused.iter().zip(reasons).all(|(said, why)| said.starts_with(why)),
             "{refused:?}"
@@ -85,7 +91,7 @@ fn names_are_derived_and_a_duid_goes_first_and_each_is_said_once() {
         ["printer-2nd-floor", "host-00030001525400000002", "nas.example.net", "host-7a61c7be0f76ec90"]
     );
     assert!(hosts[0].link_layer.is_empty());
-    assert!(notes.len() == 2 && notes[0].ends_with("by the DUID (likewise in 1 more row)"), "{notes:?}");
+    assert!(notes.len() == 2 && notes[0].ends_with("using the DUID (and 1 similar row)"), "{notes:?}");
 }
 
 #[test]
@@ -128,11 +134,14 @@ fn a_wait_is_as_long_as_what_is_not_heard() {
         })
         .line()
     };
-    assert!(said(false, Some(3_600_000), false).contains("in 1h at the latest: it waits for frontend fe-a"));
-    assert!(said(true, Some(3_600_000), false).contains("within moments"));
+    assert!(said(false, Some(3_600_000), false).contains("within 1h: waiting for frontend fe-a"));
+    assert!(said(true, Some(3_600_000), false).contains("shortly"));
     assert!(said(false, None, false).contains("only after"));
-    assert!(said(false, None, true).contains("is served already"));
-    assert!(said(false, Some(3_600_000), true).contains("Under another DUID the host gets it in 1h"));
+    assert!(said(false, None, true).contains("is already in effect"));
+    assert!(
+        said(false, Some(3_600_000), true)
+            .contains("If the host uses a different DUID, it will take effect within 1h")
+    );
 }
 
 #[test]
@@ -155,7 +164,7 @@ fn accents_and_lifetimes_are_read_in_each_of_their_forms() {
 fn addresses_under_an_unknown_title_are_not_dropped() {
     let (hosts, refused, _) = read("name,mac,Feste IP\na,525400000001,2001:db8::9\n");
     assert!(
-        hosts.is_empty() && refused[0].starts_with("2: column `Feste IP` holds an IPv6 address"),
+        hosts.is_empty() && refused[0].starts_with("2: ignored column `Feste IP` contains an IPv6 address"),
         "{refused:?}"
     );
     for title in ["Feste IPv6", "Server IP", "Routed subnet"] {
@@ -171,7 +180,7 @@ fn addresses_under_an_unknown_title_are_not_dropped() {
 #[test]
 fn two_stray_quotation_marks_do_not_swallow_rows_in_silence() {
     let warns = |rows: &str| {
-        format!("{:?}", read(format!("name,mac,notes\n{rows}")).2).contains("one row of 2 lines")
+        format!("{:?}", read(format!("name,mac,notes\n{rows}")).2).contains("join 2 lines into one row")
     };
     assert!(warns("a,525400000001,\"27 inch\nb,525400000002,24\"\n"));
     assert!(!warns("a,525400000001,\"first floor,\nleft\"\n"));
@@ -191,7 +200,7 @@ fn a_unit_in_a_title_counts() {
         assert_eq!(table(title, cell).0[0].valid_lifetime_secs, secs, "{title}");
     }
     for title in ["Lease time (Stunden)", "Lease time (weeks)", "Lease time (max 30 days)"] {
-        assert!(table(title, "24").1[0].contains("the unit of 24 is not clear"), "{title}");
+        assert!(table(title, "24").1[0].contains("unknown unit for 24"), "{title}");
     }
     assert_eq!(table("Interface ID (hex)", "0a:0b").0[0].interface_id, [10, 11]);
     assert_eq!(table("Remote ID (hex)", "9:0a0b").0[0].remote_id, [0, 0, 0, 9, 10, 11]);
@@ -209,5 +218,5 @@ fn a_unit_in_a_title_counts() {
 fn a_host_above_the_header_is_not_left_out_in_silence() {
     let (hosts, _, notes) = read("Printers 2026,\na,525400000001\nname,mac\nz,525400000002\n");
     assert_eq!((hosts.len(), notes.len()), (1, 1));
-    assert!(notes[0].contains("line 2 stands above the header"), "{notes:?}");
+    assert!(notes[0].contains("ignoring line 2 above the header"), "{notes:?}");
 }

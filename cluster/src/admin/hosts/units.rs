@@ -32,7 +32,7 @@ pub(super) fn with_unit<'c>(key: &str, title: &str, cell: &'c str) -> Result<Cow
 /// `which`: `preferred` or `valid`.
 fn lifetime<'c>(which: &str, remark: &str, cell: &'c str) -> Result<Cow<'c, str>, String> {
     if remark.contains(if which == "valid" { "preferred" } else { "valid" }) {
-        return Err("call it `preferred_lifetime` or `valid_lifetime`".to_owned());
+        return Err("ambiguous name; rename it to `preferred_lifetime` or `valid_lifetime`".to_owned());
     }
     let number = cell.strip_suffix(".0").unwrap_or(cell);
     if remark == which || !number.bytes().all(|octet| octet.is_ascii_digit()) {
@@ -41,7 +41,7 @@ fn lifetime<'c>(which: &str, remark: &str, cell: &'c str) -> Result<Cow<'c, str>
     match UNITS.iter().find(|(_, names)| names.split(' ').any(|name| name == remark)) {
         Some((unit, _)) => Ok(format!("{number}{unit}").into()),
         None => Err(format!(
-            "the unit of {cell} is not clear: write it in the cell, as `12h`, or in the title, as `(hours)`"
+            "unknown unit for {cell}; add one to the cell (`12h`) or to the column name (`(hours)`)"
         )),
     }
 }
@@ -58,7 +58,8 @@ fn identifier<'c>(which: &str, remark: &str, cell: &'c str) -> Result<Cow<'c, st
     if is_mixed || is_text && is_marked || OTHER_FORMS.iter().any(|word| remark.contains(word)) {
         let form = if which == "remote" { "`9:port-1` or `9:0x0a0b`" } else { "`port-1` or `0x0a0b`" };
         return Err(format!(
-            "`{cell}` is not clear: take the remark out of the title, and write as in {form}"
+            "cannot determine the encoding of `{cell}`; remove the bracketed text from the column name \
+             and use the form {form}"
         ));
     }
     let octets = || item.replace([':', '-', '.', ' '], "");

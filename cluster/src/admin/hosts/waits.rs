@@ -67,31 +67,32 @@ impl WaitView {
 
     pub(super) fn line(&self) -> String {
         let (subject, verb) = match &self.host {
-            Some(host) => (format!("{} for {host}", self.reserved), "takes effect"),
-            None => (self.reserved.clone(), "stops being reserved"),
+            Some(host) => (format!("{} for {host}", self.reserved), "will take effect"),
+            None => (self.reserved.clone(), "will stop being reserved"),
         };
         let when = match longest(self.waits_for.iter().filter(|obstacle| !obstacle.heard)) {
-            Some(0) => "within moments".to_owned(),
-            Some(ms) => format!("in {} at the latest", span_words(ms)),
+            Some(0) => "shortly".to_owned(),
+            Some(ms) => format!("within {}", span_words(ms)),
             None => "only after `frontend declare-down` or `lease free`".to_owned(),
         };
         if self.served {
             let duid = self.holder_duid.as_deref().unwrap_or_default();
             return format!(
-                "{subject} is served already, to client {duid}, which had it before. Under another DUID the host gets it {when}"
+                "{subject} is already in effect for its current client, {duid}. If the host uses a \
+                 different DUID, it will take effect {when}"
             );
         }
         let mut line = format!("{subject} {verb} {when}");
         let mut reasons: Vec<String> = self.waits_for.iter().map(ObstacleView::words).collect();
         reasons.dedup();
         if !reasons.is_empty() {
-            line += &format!(": it waits for {}", reasons.join("; for "));
+            line += &format!(": waiting for {}", reasons.join(", and for "));
         }
         if self.waits_for.iter().any(|obstacle| obstacle.kind == "lease") {
-            line += ". If that client is gone for good, `lease free` ends its lease";
+            line += ". If that client has left permanently, use `lease free` to end its lease";
         }
         if let Some(duid) = &self.holder_duid {
-            line += &format!(". If client {duid} is this host, it is served already");
+            line += &format!(". If client {duid} is this host, it is already being served");
         }
         line
     }
@@ -102,12 +103,12 @@ impl ObstacleView {
         let who = self.who.as_deref().unwrap_or_default();
         match self.kind.as_str() {
             "lease" => format!("the lease of client {who} to end"),
-            "frontend" if self.heard => format!("frontend {who} to acknowledge it"),
+            "frontend" if self.heard => format!("frontend {who} to acknowledge the change"),
             "frontend" => {
-                format!("frontend {who}, which is silent or crashed earlier, and may have given it out")
+                format!("frontend {who}, which is down or crashed earlier and may have assigned it")
             }
             "reservation" => format!("the reservation of {who} to end"),
-            "restore" => "promises from before the restore to end".to_owned(),
+            "restore" => "leases assigned before the restore to expire".to_owned(),
             other => format!("{other} {who}"),
         }
     }
@@ -145,7 +146,8 @@ pub(in crate::admin) async fn after_change(
                 access.call(async |mut store| store.list_reservation_waits(request.clone()).await).await;
             let unknown = |error| {
                 output::tell(format_args!(
-                    "`leasehold admin hosts --waiting` will show when this takes effect; {error}"
+                    "run `leasehold admin hosts --waiting` to see when the change takes effect; the check \
+                     failed: {error}"
                 ))
             };
             waits.extend(answer.map_err(unknown).ok()?.waits);
@@ -164,9 +166,11 @@ pub(in crate::admin) async fn after_change(
 pub(in crate::admin) fn summary(waits: &[WaitView]) -> String {
     let mut lines: Vec<String> = waits.iter().take(TOLD_MAX).map(WaitView::line).collect();
     match waits.len() - lines.len() {
-        _ if waits.is_empty() => lines.push("In effect now: no reservation has to wait.".to_owned()),
+        _ if waits.is_empty() => lines.push("Reservation changes are in effect.".to_owned()),
         0 => {}
-        more => lines.push(format!("and {more} more: `leasehold admin hosts --waiting` shows all")),
+        more => {
+            lines.push(format!("and {more} more; run `leasehold admin hosts --waiting` to list them all"))
+        }
     }
     lines.join("\n")
 }

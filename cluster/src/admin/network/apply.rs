@@ -31,7 +31,10 @@ pub(super) async fn apply(
         && let Some(terminal) = output::terminal()
     {
         let source = output::harmless(&command.store.source()?.to_string());
-        let question = format!("This changes the network of {source}.\nClients will notice this. Apply it?");
+        let question = format!(
+            "This changes the network configuration of {source}.\nThe change will affect clients. \
+             Apply it?"
+        );
         confirm::need_yes(&question, terminal)?;
         agreed_to = Some(plan.based_on);
     }

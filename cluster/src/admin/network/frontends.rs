@@ -30,7 +30,7 @@ pub(in crate::admin) async fn add(
     if !sessions(access).await?.iter().any(|session| session.name == name && session.current && session.live)
     {
         output::tell(format_args!(
-            "{name} is not heard yet: it serves as soon as it runs and reaches the store"
+            "{name} is not up yet; it will start serving clients once it connects to the store"
         ));
     }
     Ok(match (is_new, was_drained) {
@@ -51,9 +51,7 @@ pub(in crate::admin) async fn retire(
     if new == old {
         return match all.iter().any(|session| session.name == name) {
             true => Ok("was retired already"),
-            false => {
-                Err(refused(format!("there is no frontend `{name}`: `leasehold admin frontends` lists them")))
-            }
+            false => Err(refused(format!("there is no frontend `{name}`; see `leasehold admin frontends`"))),
         };
     }
     // An operator may drain, and may not change the network. That must show before the frontend is drained.
@@ -61,12 +59,13 @@ pub(in crate::admin) async fn retire(
     through_elections(async || access.call(async |mut store| store.apply_network(trial.clone()).await).await)
         .await?;
     let plan = format!(
-        "{name} will give its addresses back, leave its clients to its partners, and be taken out of the network."
+        "{name} will return its ranges, hand its clients over to its partners, and be removed from the \
+         network configuration."
     );
     confirm::plan(&plan, yes)?;
     set_draining(access, name, true).await?;
     let taken_out = take_out(access, name).await.map_err(|failure| Failure {
-        message: format!("{failure}\n{name} stays drained: repeat this command, or undrain it"),
+        message: format!("{failure}\n{name} is still drained; run this command again or undrain it"),
         ..failure
     });
     taken_out.map(|()| "retired")
@@ -84,12 +83,12 @@ async fn take_out(access: &StoreAccess, name: &str) -> Result<(), Failure> {
         }
         if !own.live && waiting.has_outlasted_an_election() {
             output::tell(format_args!(
-                "warning: {name} is not heard, and has not given its addresses back. Make sure that it does not run, and then \
-                 run `leasehold admin frontend remove {name} --i-made-sure`"
+                "warning: {name} is down and has not returned its ranges. Make sure that it is stopped, \
+                 then run `leasehold admin frontend remove {name} --i-made-sure`"
             ));
             break all;
         }
-        waiting.go_on(&format!("{name} still has {ranges} ranges, and {dirty} leases to report")).await?;
+        waiting.go_on(&format!("{name} still has {ranges} ranges and {dirty} unreported leases")).await?;
     };
     // A partner may have failed meanwhile.
     let (version, old) = in_force(access).await?;
@@ -104,7 +103,7 @@ fn with(mut network: v1::Network, name: &str, relationships: &[String]) -> Resul
     for wanted in relationships {
         let Some(found) = network.relationships.iter_mut().find(|r| r.name == *wanted) else {
             return Err(format!(
-                "there is no [[relationship]] `{wanted}`: `leasehold admin network show` has them"
+                "there is no [[relationship]] `{wanted}`; see `leasehold admin network show`"
             ));
         };
         if is_partner(found) {
@@ -112,7 +111,7 @@ fn with(mut network: v1::Network, name: &str, relationships: &[String]) -> Resul
         }
         if !found.secondary.is_empty() {
             return Err(format!(
-                "{wanted} has two frontends already, {} and {}: retire one of them first",
+                "{wanted} already has two frontends, {} and {}; retire one of them first",
                 found.primary, found.secondary
             ));
         }
@@ -133,8 +132,8 @@ fn with(mut network: v1::Network, name: &str, relationships: &[String]) -> Resul
         return Ok(network);
     }
     Err(format!(
-        "every relationship has two frontends already: retire one first, or give {name} a [[relationship]] of its own in the \
-         network file"
+        "every relationship already has two frontends; retire one first, or add a [[relationship]] for \
+         {name} to the network file"
     ))
 }
 
@@ -190,8 +189,8 @@ fn need_server(
         .collect();
     if others.is_empty() {
         return Err(format!(
-            "{leaving} is the only frontend of {subject}, whose clients would have no server: run `leasehold admin frontend \
-             add` for another one first"
+            "{leaving} is the only frontend of {subject}, so its clients would have no server; add \
+             another with `leasehold admin frontend add` first"
         ));
     }
     let serves = |link: &str| {
@@ -204,8 +203,8 @@ fn need_server(
     match links.iter().find(|link| !serves(link)) {
         None => Ok(()),
         Some(link) => Err(format!(
-            "link {link} would have no server: no other frontend of {subject} serves there. See to {} first; `leasehold admin \
-             frontends` says what is wrong",
+            "link {link} would have no server: no other frontend of {subject} is serving it. Return {} to \
+             service first; see `leasehold admin frontends`",
             others.join(", ")
         )),
     }
@@ -242,8 +241,8 @@ async fn apply(
     let answer = through_elections(apply).await?;
     answer.warnings.iter().for_each(output::tell);
     output::tell(format_args!(
-        "version {} of the network is in force. Bring your file up to date, or its next `apply` undoes this: `leasehold admin \
-         network diff FILE` shows how",
+        "Network version {} is active. Update your network file to match, or the next `apply` will undo \
+         this change; `leasehold admin network diff FILE` shows the differences.",
         answer.version
     ));
     Ok(())

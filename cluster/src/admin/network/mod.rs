@@ -27,32 +27,44 @@ use apply::apply;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum NetworkAction {
-    /// Check a network file and put it in force.
+    /// Validate and apply a network file.
+    ///
+    /// Prints the changes before applying them. If clients would lose their leases or their server, the
+    /// command asks for confirmation, but only when run from a terminal.
     Apply {
-        /// The file.
+        /// Network file.
         file: PathBuf,
         #[command(flatten)]
         how: ApplyOptions,
     },
-    /// Print what is in force, defaults filled in: as a network file, or with --output json or yaml.
+    /// Print the network configuration, including default values.
+    ///
+    /// The default output is a network file that you can edit and apply.
     Show {
-        /// An earlier version, as `history` lists it.
+        /// Version number from `network history` [default: the active version].
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         version: Option<u64>,
     },
-    /// The versions that operators applied: when, who, and why.
+    /// List the versions that operators have applied.
+    ///
+    /// The store keeps the last 100 versions, up to a total of 16 MiB.
     History,
-    /// What changes from one configuration to another.
+    /// Compare two network configurations.
+    ///
+    /// To see what a file would change, run `diff current FILE`.
     Diff {
-        /// A version as `history` lists it, `current` for what is in force, or a file.
+        /// Old configuration: a version number, a file, or `current`.
         from: String,
-        /// The same.
+        /// New configuration: a version number, a file, or `current`.
         #[arg(default_value = "current")]
         to: String,
     },
-    /// Put an earlier version in force again, as a new version.
+    /// Reapply an earlier version.
+    ///
+    /// This creates a new version, with the same checks and confirmation as `apply`. It also restores the
+    /// server DUIDs of the earlier version.
     Rollback {
-        /// The version, as `history` lists it.
+        /// Version number from `network history`.
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         version: u64,
         #[command(flatten)]
@@ -63,19 +75,23 @@ pub(super) enum NetworkAction {
 /// How a configuration is applied.
 #[derive(Args, Debug)]
 pub(super) struct ApplyOptions {
-    /// Let the store check it, and change nothing.
+    /// Validate and show the changes without applying them.
     #[arg(long)]
     dry_run: bool,
-    /// Only if no operator has applied another one since this version.
+    /// Fail if an operator has applied a version newer than N.
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     expected_version: u64,
-    /// Apply only this relationship, its pools, and the links that it alone serves. These links get the new global options.
+    /// Apply only the changes for this relationship.
+    ///
+    /// This covers the relationship, its pools, the links that no other relationship serves, and new option
+    /// definitions. New and changed global options are copied into those links. Other changes are listed but
+    /// not applied.
     #[arg(long, value_name = "RELATIONSHIP")]
     only: Option<String>,
-    /// Why, for `history`.
+    /// Reason for the change, shown by `network history`.
     #[arg(long, value_name = "TEXT")]
     note: Option<String>,
-    /// Do not ask, even if clients lose their leases or their server.
+    /// Do not ask for confirmation, even if clients would lose their leases or their server.
     #[arg(long)]
     yes: bool,
 }
@@ -157,7 +173,7 @@ pub(super) async fn version_of(
     let request = v1::ShowNetworkRequest { stale, version };
     let network = access.call(async |mut store| store.show_network(request).await).await?;
     if version != 0 && network.version != version {
-        let message = "the store node that answered runs an older release, which keeps no versions";
+        let message = "the responding store node runs an older release that does not keep earlier versions";
         return Err(AdminError::NotFound { message: message.to_owned() });
     }
     Ok(network)
@@ -177,7 +193,7 @@ fn as_file(stored: &v1::Network) -> Result<Checked<NetworkConfig>, Failure> {
 pub(super) fn understood(read: Result<Network, Vec<NetworkError>>) -> Result<Network, Failure> {
     read.map_err(|errors| {
         let list: Vec<String> = errors.iter().map(ToString::to_string).collect();
-        other(format!("the store's configuration is not one this version understands: {}", list.join("; ")))
+        other(format!("this release cannot read the store's network configuration: {}", list.join("; ")))
     })
 }
 

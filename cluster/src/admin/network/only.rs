@@ -19,7 +19,8 @@ pub(super) fn part(name: &str, old: &v1::Network, new: &v1::Network) -> Result<v
     let (before, after) = (pools_of_others(old, name), pools_of_others(new, name));
     if let Some(pool) = before.keys().chain(after.keys()).find(|pool| before.get(*pool) != after.get(*pool)) {
         return Err(format!(
-            "pool `{pool}` of another relationship comes, goes, moves or gets other addresses: apply that without --only"
+            "pool `{pool}` of another relationship would be added, removed, moved or renumbered; apply \
+             that change without --only"
         ));
     }
     let is_own = |pool: &String| !before.contains_key(pool);

@@ -13,8 +13,8 @@ use crate::admin::hosts::waits;
 use crate::config::{Checked, ConfigError, NetworkConfig, differences, in_place_of};
 use crate::exit::{ExitKind, Failure};
 
-const OLD_LEADER: &str = "warning: the store's leader runs the first release. It gives other addresses to the clients of \
-    a pool that is renamed, moved or cut anew, and ignores keys that it does not know. Finish the upgrade first";
+const OLD_LEADER: &str = "warning: the store's leader runs release 0.1.0, which ignores unknown keys and assigns new \
+    addresses to the clients of any pool that is renamed, moved or resized. Finish the upgrade first";
 
 /// The network in force, if there is one. Waits a moment for a leader: a site's first network is applied just after its
 /// nodes were started.
@@ -65,9 +65,9 @@ impl Plan {
         if let Some(name) = only {
             let refused =
                 |why: String| Failure::new(ExitKind::Configuration, format!("--only {name}: {why}"));
-            let old = in_force
-                .as_ref()
-                .ok_or_else(|| refused("no network is in force yet: apply the whole file".into()))?;
+            let old = in_force.as_ref().ok_or_else(|| {
+                refused("there is no network configuration yet; apply the whole file".into())
+            })?;
             let part =
                 only::part(name, &as_file(old)?.config.to_wire(), &file.config.to_wire()).map_err(refused)?;
             // If the part is not consistent, the store says why.
@@ -87,8 +87,8 @@ impl Plan {
         let reserved = changed_reservations(in_force.as_ref().map_or(&[], |old| &old.hosts), &wanted.hosts);
         let planned = access.call(async |mut store| store.apply_network(request.clone()).await).await?;
         if !planned.counts_changes && wanted.classes.iter().any(|class| !class.test.is_empty()) {
-            let message =
-                "the leader runs the first release, which would drop the `test` of a class: upgrade it first";
+            let message = "the leader runs release 0.1.0, which would discard the `test` key of a class; upgrade it \
+                first";
             return Err(Failure::new(ExitKind::Refused, message));
         }
         let mut change = AppliedView { left_out, ..AppliedView::of(&planned, true) };
@@ -103,7 +103,7 @@ impl Plan {
                         Ok(lines) => change.unserved = lines,
                         Err(error) => {
                             warnings.push(format!(
-                                "whether frontends run for all clients cannot be told: {error}"
+                                "cannot check whether all clients will have a running frontend: {error}"
                             ));
                             is_felt = true;
                         }
@@ -112,7 +112,7 @@ impl Plan {
                 }
                 // The store has accepted the file, and its check is the one that counts.
                 Err(error) => {
-                    warnings.push(format!("what changes cannot be told: {error}"));
+                    warnings.push(format!("cannot determine what will change: {error}"));
                     is_felt = true;
                 }
             }

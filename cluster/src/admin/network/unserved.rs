@@ -48,10 +48,12 @@ fn lines(old: &Network, new: &Network, sessions: &[v1::FrontendInfo], pools: &[v
             old.pools.iter().filter(|old| heirs.iter().any(|new| new.geometry.overlaps(&old.geometry)));
         let leases: u64 = before.filter_map(|pool| active.get(pool.name.as_str())).sum();
         let names = frontends.join(", ");
-        (leases > 0).then(|| format!(
-            "{subject}: nobody will serve its clients ({leases} leases), since none of its frontends ({names}) is \
-             serving: check the names, or start one"
-        ))
+        (leases > 0).then(|| {
+            format!(
+                "{subject}: clients will have no server ({leases} leases) because none of its frontends \
+                 ({names}) is serving; check the names or start a frontend"
+            )
+        })
     };
     let wire = new.to_wire();
     let written = wire.relationships.iter().filter_map(|r| {
@@ -100,8 +102,8 @@ mod tests {
             )
             .concat()
         };
-        assert!(said(&pair("fb"), 7).starts_with("relationship r: nobody will serve its clients (7 leases)"));
-        assert!(said("auto.frontends = ['fb']", 7).starts_with("auto: nobody"));
+        assert!(said(&pair("fb"), 7).starts_with("relationship r: clients will have no server (7 leases)"));
+        assert!(said("auto.frontends = ['fb']", 7).starts_with("auto: clients will have no server"));
         assert_eq!(said(&pair("fe-b"), 7) + &said(&pair("fb"), 0), "");
     }
 }

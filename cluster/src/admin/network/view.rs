@@ -81,10 +81,12 @@ pub(super) fn time_of_day(unix_ms: u64) -> Option<String> {
 pub(in crate::admin) fn applied(view: &AppliedView) -> String {
     if !view.dry_run {
         let waits = view.waits.as_ref().map(|all| format!("\n{}", waits::summary(all))).unwrap_or_default();
-        return format!("Network version {} is in force.{waits}", view.version);
+        return format!("Network version {} is active.{waits}", view.version);
     }
-    let accepted =
-        format!("The store accepts it, as version {}. Nothing was changed (--dry-run).", view.version);
+    let accepted = format!(
+        "The configuration is valid and would become version {}. Nothing was changed (--dry-run).",
+        view.version
+    );
     std::iter::once(accepted).chain(changes(view)).collect::<Vec<_>>().join("\n")
 }
 
@@ -95,7 +97,7 @@ const DIFFERENCES_MAX: usize = 50;
 pub(super) fn changes(view: &AppliedView) -> impl Iterator<Item = String> {
     let lines = view.differences.as_ref().map(|lines| differences(lines, DIFFERENCES_MAX));
     let left_out = (!view.left_out.is_empty()).then(|| {
-        format!("Left for an apply without --only:\n{}", differences(&view.left_out, DIFFERENCES_MAX))
+        format!("Changes skipped because of --only:\n{}", differences(&view.left_out, DIFFERENCES_MAX))
     });
     lines.into_iter().chain(effects(view)).chain(left_out)
 }
@@ -112,7 +114,7 @@ pub(super) fn differences(lines: &[String], max: usize) -> String {
         None | Some(0) => lines.join("\n"),
         Some(more) => {
             format!(
-                "{}\nand {more} more: `leasehold admin network diff` with the former version, or `diff current FILE`, shows all",
+                "{}\nand {more} more; use `leasehold admin network diff` to list them all",
                 lines[..max].join("\n")
             )
         }
@@ -137,19 +139,22 @@ pub(super) fn versions(versions: &[v1::NetworkVersionInfo]) -> String {
 fn pool_changes(view: &AppliedView) -> impl Iterator<Item = String> {
     view.changes.iter().map(|change| {
         let run_out = format!(
-            "{} run out, since no pool of their link has their addresses: the clients get others when they renew, if there are any",
+            "{} will expire because they are outside every pool on their link (clients get new leases on \
+             renewal, if available)",
             change.run_out
         );
         let other_server = format!(
-            "{} are kept by another logical server, which some clients find only when they rebind",
+            "{} will move to another logical server, which some clients will find only when they rebind",
             change.other_server
         );
         let by_class = format!(
-            "up to {} are withdrawn when their clients renew: those of clients outside the pool's classes, if another pool serves them",
+            "up to {} will be withdrawn on renewal, where the client is not in the pool's classes and \
+             another pool can serve it",
             change.by_class
         );
         let reserved = format!(
-            "{} lie on what hosts now reserve: clients that are not these hosts get others when they renew",
+            "{} overlap new host reservations (clients that do not match the reservation get new leases \
+             on renewal)",
             change.reserved
         );
         let parts = [

@@ -55,8 +55,7 @@ async fn an_address_that_is_dialled_and_was_not_given_says_whose_list_it_is_from
     let access = StoreAccess::new(vec![follower.clone()], Security::InsecureLoopback);
     let request = v1::ApplyNetworkRequest::default();
     let error = access.call(async |mut store| store.apply_network(request.clone()).await).await.unwrap_err();
-    let whose =
-        format!("\n  {leader} (the leader's, in the store's own list, told by {follower}): cannot connect");
+    let whose = format!("\n  {leader} (leader address reported by {follower}): cannot connect");
     assert!(error.to_string().contains(&whose), "{error}");
 }
 
@@ -112,7 +111,7 @@ async fn failures_have_their_exit_codes() {
     let store = serve(Node::default()).await.to_string();
     let dead = deserted().await.to_string();
     for (address, line, kind, words) in [
-        (&dead, &["status"][..], ExitKind::Unreachable, "no store node answered:\n  127.0.0.1:"),
+        (&dead, &["status"][..], ExitKind::Unreachable, "cannot reach any store node:\n  127.0.0.1:"),
         (&store, &["frontends"][..], ExitKind::Refused, "role frontend may not do this"),
         (&store, &["lease", "2001:db8::1"][..], ExitKind::Other, "no lease covers 2001:db8::1"),
         (&store, &["network", "show"][..], ExitKind::Other, "no such version"),
@@ -157,9 +156,9 @@ async fn a_trace_follows_the_leader_and_goes_on_for_the_time_left_when_it_breaks
     assert_eq!(
         String::from_utf8(said).unwrap().lines().collect::<Vec<_>>(),
         [
-            "-- store-1 leads and has told fe-a",
-            "-- interrupted (this store node leads no more): asking anew",
-            "-- store-2 leads and has told fe-a",
+            "-- trace started by leader store-1 on fe-a",
+            "-- interrupted (this store node lost leadership); reconnecting",
+            "-- trace started by leader store-2 on fe-a",
         ]
     );
     let traced = traced.lock().unwrap();
@@ -179,7 +178,7 @@ async fn fo_704_sec_12_declaring_down_asks_for_care_and_says_which_sessions_ende
     let refused = admin(&["--store", &store, "frontend", "declare-down", "fe-a", "--i-made-sure"]).await;
     assert_eq!(refused.unwrap_err().kind, ExitKind::Refused);
     let said = admin(&["--store", &store, "frontend", "withdraw-down", "fe-a"]).await.unwrap();
-    assert_eq!(said, "fe-a: not down after all (sessions 7, 9)");
+    assert_eq!(said, "fe-a: no longer declared down (sessions 7, 9)");
     let said = admin(&["--store", &store, "frontend", "drain", "fe-a"]).await.unwrap();
     assert_eq!(said, "fe-a: draining");
     let said = admin(&["--store", &store, "frontend", "undrain", "fe-a"]).await.unwrap();
@@ -192,7 +191,8 @@ async fn pools_show_what_is_granted_closed_and_until_when_free_and_leased() {
     let said = admin(&["--store", &store, "pools"]).await.unwrap();
     assert_eq!(
         words(&said)[1],
-        "lan-na main 18446744073709551616 512 18446744073709550848 256 1h from now to an operator acts 40 ACTIVE fe-a 480 shrinking"
+        "lan-na main 18446744073709551616 512 18446744073709550848 256 first in 1h, last after operator \
+         action 40 ACTIVE fe-a 480 shrinking"
     );
     let json = admin(&["--store", &store, "--output", "json", "pools"]).await.unwrap();
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
@@ -223,7 +223,7 @@ async fn sv_401_clients_are_asked_by_name_link_pool_or_all_of_them() {
     let store = serve(Node::default()).await.to_string();
     let line = ["--store", &store, "reconfigure", "--link", "lan", "--message", "information-request"];
     let said = admin(&line).await.unwrap();
-    assert_eq!(said, "order 7: the clients of 3 leases are asked for Information-request");
+    assert_eq!(said, "Reconfigure request 7: asking the clients of 3 leases to send Information-request");
     let line =
         ["--store", &store, "--output", "json", "reconfigure", "--duid", "00:01:1b", "--message", "renew"];
     let json: serde_json::Value = serde_json::from_str(&admin(&line).await.unwrap()).unwrap();

@@ -50,7 +50,7 @@ async fn apply_finds_the_leader_past_a_dead_node_and_show_prints_the_file() {
     let (_folder, path) = file(NETWORK);
     let config = NetworkConfig::load(path.as_ref()).unwrap();
     let line = ["--store", &dead, "--store", &follower, "network", "apply", &path, "--expected-version", "2"];
-    assert_eq!(admin(&line).await.unwrap(), "Network version 1 is in force.");
+    assert_eq!(admin(&line).await.unwrap(), "Network version 1 is active.");
     let asked: Vec<bool> = applied.lock().unwrap().iter().map(|request| request.dry_run).collect();
     assert_eq!(asked, [true, false], "first it asks what would change");
     let request = applied.lock().unwrap()[1].clone();
@@ -78,7 +78,7 @@ async fn versions_are_listed_compared_and_put_in_force_again() {
     assert_eq!(
         lines,
         [
-            "The store accepts it, as version 2. Nothing was changed (--dry-run).",
+            "The configuration is valid and would become version 2. Nothing was changed (--dry-run).",
             "pool lan-na: mclt 2d → 1d",
             "pool lan-na: preferred lifetime 1d → 12h",
             "pool lan-na: valid lifetime 2d → 1d",
@@ -89,7 +89,7 @@ async fn versions_are_listed_compared_and_put_in_force_again() {
         assert_eq!(run(&["diff", from, to]).await.lines().collect::<Vec<_>>(), lines[1..], "{from} {to}");
     }
     assert_eq!(run(&["diff", "2"]).await, "no difference");
-    assert_eq!(run(&["rollback", "1"]).await, "Network version 3 is in force.");
+    assert_eq!(run(&["rollback", "1"]).await, "Network version 3 is active.");
     assert_eq!(run(&["diff", "1", "3"]).await, "no difference");
     assert_eq!(
         words(&run(&["history"]).await),

@@ -80,7 +80,7 @@ impl Admin for Node {
         });
         let mut answers = vec![Ok(v1::TraceAnswer { body: Some(started) })];
         if traced.len() == 1 {
-            answers.push(Err(Status::unavailable("this store node leads no more")));
+            answers.push(Err(Status::unavailable("this store node lost leadership")));
         }
         Ok(Response::new(tokio_stream::iter(answers)))
     }

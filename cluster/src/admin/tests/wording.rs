@@ -12,7 +12,7 @@ async fn an_override_that_is_not_confirmed_names_its_risk() {
     ] {
         let failure = admin(&[&["--store", &store], &line[..]].concat()).await.unwrap_err();
         assert_eq!(failure.kind, ExitKind::Usage);
-        assert!(failure.message.contains("two owners") && failure.message.contains("--i-made-sure"));
+        assert!(failure.message.contains("assigned twice") && failure.message.contains("--i-made-sure"));
     }
 }
 
@@ -32,5 +32,5 @@ fn what_is_over_and_what_is_not_counted_say_so() {
 fn a_pool_that_takes_no_new_clients_says_why() {
     let pool = v1::PoolInfo { renew_only: true, waits_after_restore: true, ..Default::default() };
     let views = view::pools(&v1::ListPoolsAnswer { pools: vec![pool], cluster_time_ms: 0 });
-    assert!(table::pools(&views).contains("no new clients (renew_only), waits after a restore"));
+    assert!(table::pools(&views).contains("no new clients (renew_only), on hold after a restore"));
 }

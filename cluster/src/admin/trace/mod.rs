@@ -38,21 +38,25 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 pub(super) struct TraceArguments {
     #[command(flatten)]
     client: Whom,
-    /// For how long, as 30s, 10m or 2h; at most a day.
-    #[arg(long = "for", value_name = "SPAN", default_value = "10m", value_parser = parse_span)]
+    /// How long to trace, such as 30s, 10m or 2h (at most 1d).
+    #[arg(long = "for", value_name = "DURATION", default_value = "10m", value_parser = parse_span)]
     span: Duration,
 }
 
 #[derive(Args, Debug)]
 #[group(required = true, multiple = false)]
 struct Whom {
-    /// The client with this DUID: in hexadecimal, with colons, dashes or neither.
+    /// Trace the client with this DUID (colons or dashes are optional).
     #[arg(long, value_parser = super::client::parse_duid, value_name = "HEX")]
     duid: Option<Duid>,
-    /// The client with this link-layer address, if its relay tells it (RFC 6939) or its DUID holds it: as 02:00:5e:10:00:01.
+    /// Trace the client with this hardware address, such as 02:00:5e:10:00:01.
+    ///
+    /// The address must be reported by the relay (RFC 6939) or contained in the client's DUID.
     #[arg(long, value_name = "MAC")]
     link_layer: Option<LinkLayer>,
-    /// The client with this address of its own, mostly link-local: source or innermost peer-address.
+    /// Trace the client with this IPv6 address, usually its link-local address.
+    ///
+    /// Matches the source address, or the innermost peer-address of a relayed message.
     #[arg(long, value_name = "ADDRESS")]
     peer: Option<Ipv6Addr>,
 }
@@ -61,7 +65,7 @@ impl TraceArguments {
     /// A hint to print first, if the given DUID looks like a hardware address.
     pub(super) fn hint(&self) -> Option<String> {
         let slip = hardware_address(self.client.duid.as_ref()?)?;
-        Some(format!("{slip}; --link-layer follows a hardware address"))
+        Some(format!("{slip}; to trace a hardware address, use --link-layer"))
     }
 }
 
@@ -81,11 +85,8 @@ impl FromStr for LinkLayer {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || {
-            format!(
-                "`{text}` is not a link-layer address: write its octets in hexadecimal, as 02:00:5e:10:00:01"
-            )
-        };
+        let wrong =
+            || format!("`{text}` is not a link-layer address; expected hex bytes such as 02:00:5e:10:00:01");
         hex_octets(text).filter(|octets| octets.len() <= LINK_LAYER_LEN_MAX).map(Self).ok_or_else(wrong)
     }
 }

@@ -113,12 +113,12 @@ fn sec_07_a_block_says_what_came_what_was_decided_and_why_and_hostile_text_is_es
             "    decision  answered with reply: the partner is not live (partner_down)",
             "    client    duid 0001aa",
             "    relay     link -, peer -, interface-id 1b5b324a",
-            "    asks      ia_na 7: 2020:2020:2020:2020:2020:2020:2020:2020; options 23 24",
+            "    requested ia_na 7: 2020:2020:2020:2020:2020:2020:2020:2020; options 23 24",
             "    link      lan (by interface), relationship pair",
-            "    ia_na 7   2020:2020:2020:2020:2020:2020:2020:2020 new, preferred 30 s, valid for ever, \
+            "    ia_na 7   2020:2020:2020:2020:2020:2020:2020:2020 new, preferred 30 s, valid forever, \
              pool p\\u{9b}31m, range own; T1 15 s, T2 24 s",
             "    ia_pd 8   status 6 no prefixes available",
-            "    options   23; left out, too long: 24",
+            "    options   23; omitted (too long): 24",
             "    note      R5: \\u{1b}]0;owned\\u{7}",
         ]
     );

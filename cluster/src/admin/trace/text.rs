@@ -16,12 +16,14 @@ const INFINITY_SECS: u32 = u32::MAX;
 pub(in crate::admin) fn block(line: &Line) -> String {
     match line {
         Line::Started { node, frontends } if frontends.is_empty() => {
-            format!("-- {node} leads; no frontend is connected")
+            format!("-- trace started by leader {node}; no frontend is connected")
         }
-        Line::Started { node, frontends } => format!("-- {node} leads and has told {}", frontends.join(", ")),
-        Line::Listening { frontend } => format!("-- {frontend} follows"),
-        Line::Dropped { by, events } => format!("-- {events} more that {by} had no room for"),
-        Line::Interrupted { reason } => format!("-- interrupted ({reason}): asking anew"),
+        Line::Started { node, frontends } => {
+            format!("-- trace started by leader {node} on {}", frontends.join(", "))
+        }
+        Line::Listening { frontend } => format!("-- {frontend} is tracing"),
+        Line::Dropped { by, events } => format!("-- {by} dropped {events} trace events"),
+        Line::Interrupted { reason } => format!("-- interrupted ({reason}); reconnecting"),
         Line::Event(event) => event_block(event),
     }
 }
@@ -39,7 +41,7 @@ fn event_block(event: &Event) -> String {
     for relay in &event.relays {
         fact("relay", relay_text(relay));
     }
-    fact("asks", asks(event));
+    fact("requested", asks(event));
     fact("link", link(event));
     for ia in &event.answered {
         fact(&format!("{} {}", ia.kind, ia.iaid), answered(ia));
@@ -76,7 +78,7 @@ fn head(event: &Event) -> String {
 fn decision(event: &Event) -> String {
     let mut out = event.decision.clone();
     if let Some(answer) = &event.answer {
-        let rapid = if event.rapid_reply { " at once (rapid commit)" } else { "" };
+        let rapid = if event.rapid_reply { " (rapid commit)" } else { "" };
         let _ = write!(out, " with {answer}{rapid}");
     }
     match (event.reason.as_str(), event.text.as_str()) {
@@ -100,7 +102,7 @@ fn client(event: &Event) -> String {
     parts.extend(event.link_layer.as_ref().map(|mac| format!("link-layer {mac}")));
     parts.extend(event.server_duid.as_ref().map(|duid| format!("to server {duid}")));
     if event.elapsed_ms > 0 {
-        parts.push(format!("trying for {} ms", event.elapsed_ms));
+        parts.push(format!("elapsed time {} ms", event.elapsed_ms));
     }
     parts.join(", ")
 }
@@ -185,7 +187,7 @@ fn options(event: &Event) -> String {
         parts.push(codes(&event.options_sent));
     }
     if !event.options_left_out.is_empty() {
-        parts.push(format!("left out, too long: {}", codes(&event.options_left_out)));
+        parts.push(format!("omitted (too long): {}", codes(&event.options_left_out)));
     }
     parts.join("; ")
 }
@@ -195,7 +197,7 @@ fn codes(codes: &[u32]) -> String {
 }
 
 fn span(secs: u32) -> String {
-    if secs == INFINITY_SECS { "for ever".to_owned() } else { format!("{secs} s") }
+    if secs == INFINITY_SECS { "forever".to_owned() } else { format!("{secs} s") }
 }
 
 fn time_of_day(wall_ms: u64) -> String {

@@ -61,7 +61,8 @@ impl Folder {
             (2, true) if is_second(NEXT_KEY_FILE)? => Stage::BothTrusted,
             (2, false) if is_second(KEY_FILE)? => Stage::NewIssues,
             _ => {
-                let detail = "it has authorities that `leasehold certs rotate` did not put there: leave only the one of ca.key in it";
+                let detail = "it contains CAs that were not added by `leasehold certs rotate`; keep only the \
+                    CA that matches ca.key";
                 return Err(CertsError::Content { path: authorities.path, detail: detail.to_owned() });
             }
         };
@@ -112,7 +113,10 @@ impl Folder {
         let mut lists = self.lists.items.clone();
         lists.retain(|list| list.authority == new.authority);
         if lists.is_empty() {
-            let detail = format!("it has no list of {}: restore it from a copy", new.authority);
+            let detail = format!(
+                "the revocation list of {} is missing; restore the file from a backup",
+                new.authority
+            );
             return Err(CertsError::Content { path: self.lists.path.clone(), detail });
         }
         self.authorities.set(vec![new])?;

@@ -27,19 +27,19 @@ use readiness::Need;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Step {
-    /// Step 1: make a new authority, and have everybody trust both.
+    /// Step 1: create a new CA and trust it alongside the old one.
     Trust(Places),
-    /// Step 2: give each holder a new key, and a certificate of the new authority.
+    /// Step 2: issue new keys and certificates from the new CA.
     Reissue {
         #[command(flatten)]
         places: Places,
-        /// Days until the new certificates expire.
+        /// Validity period in days.
         #[arg(long, default_value_t = DEFAULT_DAYS)]
         days: u32,
         #[command(flatten)]
         guard: Guard,
     },
-    /// Step 3: drop the old authority, once nobody needs it.
+    /// Step 3: stop trusting the old CA and delete its key.
     Finish {
         #[command(flatten)]
         places: Places,
@@ -50,17 +50,20 @@ pub(super) enum Step {
 
 #[derive(Args, Debug)]
 pub(super) struct Places {
-    /// The authority's folder. Certificates in it, and in the folders that `leasehold init` wrote beside it, are found.
+    /// CA directory.
+    ///
+    /// The rotation covers the certificates in this directory and in the directories that `leasehold init`
+    /// created next to it.
     #[arg(long)]
     dir: PathBuf,
-    /// Further folders with certificates and their keys.
-    #[arg(value_name = "FOLDER")]
+    /// Additional directories that contain certificates and keys.
+    #[arg(value_name = "DIRECTORY")]
     folders: Vec<PathBuf>,
 }
 
 #[derive(Args, Debug)]
 pub(super) struct Guard {
-    /// Do not ask the cluster, and go on even if the step shuts somebody out.
+    /// Skip the readiness checks, even if this locks out a node or user.
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -113,9 +116,9 @@ impl Rotation {
 
     fn trust(&mut self) -> Result<(), Failure> {
         self.authority.add_authority()?;
-        self.said.push(format!("The new authority is {}.", self.authority.newest().authority));
+        self.said.push(format!("The new CA is {}.", self.authority.newest().authority));
         self.hand_trust()?;
-        self.next("Give ca.pem and crl.pem to every machine and administrator.", "reissue");
+        self.next("Copy ca.pem and crl.pem to every machine and administrator.", "reissue");
         Ok(())
     }
 
@@ -136,22 +139,22 @@ impl Rotation {
                 Standing::Due => {
                     if let Some(why) = holder.reissue(&issuer, validity)? {
                         output::tell(format_args!(
-                            "warning: the authority lacks a copy of a certificate: {why}"
+                            "warning: cannot save a copy of the certificate in the CA directory: {why}"
                         ));
                     }
                     "has a new key and certificate"
                 }
-                Standing::Done => "had a new certificate already",
-                Standing::Revoked => "is revoked, and gets no new certificate",
+                Standing::Done => "already has a new certificate",
+                Standing::Revoked => "is revoked and was skipped",
                 Standing::Expired => {
-                    "has expired: if it is needed, `leasehold certs renew` it and repeat this step"
+                    "has expired; if it is still needed, run `leasehold certs renew` and repeat this step"
                 }
-                Standing::Foreign => "is of another authority, and stays as it is",
+                Standing::Foreign => "was issued by another CA and was skipped",
             };
             self.said.push(format!("{}: {} {what}.", holder.cert.display(), holder.identity));
         }
         self.said.extend(self.left_behind()?);
-        self.next("Give each holder its new certificate and key.", "finish");
+        self.next("Copy each new certificate and key to its node or user.", "finish");
         Ok(())
     }
 
@@ -163,7 +166,7 @@ impl Rotation {
                 let due = self.holders.iter().filter(|holder| holder.standing == Standing::Due);
                 let due = due.map(|holder| {
                     format!(
-                        "{} has no new certificate: repeat `leasehold certs rotate reissue`",
+                        "{} has not been reissued; run `leasehold certs rotate reissue` again",
                         holder.cert.display()
                     )
                 });
@@ -175,17 +178,23 @@ impl Rotation {
                 {
                     let file = holder.cert.display();
                     let why = format!(
-                        "no rotation is under way, and {file} is of another authority: nothing was changed"
+                        "no rotation is in progress and {file} was issued by another CA; nothing was \
+                         changed"
                     );
                     return Err(Failure::new(ExitKind::Other, why));
                 }
-                self.said.push("No rotation is under way: `trust` begins one.".to_owned());
+                self.said.push(
+                    "No rotation is in progress. To start one, run `leasehold certs rotate trust`."
+                        .to_owned(),
+                );
             }
         }
         self.authority.drop_old()?;
         self.hand_trust()?;
         self.said.push(format!(
-            "In these files only {} is trusted now.\nGive ca.pem and crl.pem to every machine and administrator once more: until then a node accepts the old authority, and `leasehold doctor` names it. Take a new backup of {}.",
+            "These files now trust only {}.\nCopy ca.pem and crl.pem to every machine and administrator \
+             again. Nodes accept the old CA until you do; `leasehold doctor` lists those that still trust \
+             it. Then take a new backup of {}.",
             self.authority.newest().authority,
             self.authority.dir.display()
         ));
@@ -195,7 +204,7 @@ impl Rotation {
     fn hand_trust(&mut self) -> Result<(), CertsError> {
         for folder in &self.folders {
             if holders::hand_trust(&self.authority, folder)? {
-                self.said.push(format!("{}: what it trusts is brought up to date.", folder.display()));
+                self.said.push(format!("{}: updated the trusted CAs.", folder.display()));
             }
         }
         Ok(())
@@ -207,9 +216,16 @@ impl Rotation {
         let of = |signer| copies.iter().filter(move |copy| copy.signer == signer).map(|copy| &copy.holder);
         let (old, new): (BTreeSet<_>, BTreeSet<_>) = (of(0).collect(), of(1).collect());
         let words = old.difference(&new).map(|holder| {
-            let whom = format!("--dir {} --role {} --name {}", self.authority.dir.display(), holder.role(), holder.name());
+            let whom = format!(
+                "--dir {} --role {} --name {}",
+                self.authority.dir.display(),
+                holder.role(),
+                holder.name()
+            );
             format!(
-                "{holder} has a certificate of the old authority alone: name its folder with `reissue`, or run `leasehold certs issue {whom}`; if it needs none, `leasehold certs revoke {whom}`"
+                "{holder} has no certificate from the new CA; pass its directory to `reissue`, or run \
+                 `leasehold certs issue {whom}`. If it no longer needs one, run `leasehold certs revoke \
+                 {whom}`"
             )
         });
         Ok(words.collect())
@@ -222,7 +238,8 @@ impl Rotation {
         }
         if obstacles.is_empty() {
             obstacles = readiness::ask(&guard.store, &self.authority.newest().authority, need).map_err(|failure| {
-                let advice = "Nothing was changed, since this step asks the cluster first. If it does not run, add --force.";
+                let advice = "Nothing was changed because the cluster's readiness could not be checked. If the \
+                    cluster is not running, add --force.";
                 Failure::new(failure.kind, format!("{failure}\n{advice}"))
             })?;
         }
@@ -233,7 +250,8 @@ impl Rotation {
         Err(Failure::new(
             ExitKind::NeedsPerson,
             format!(
-                "Nothing was changed, since this step would shut somebody out:\n  {list}\nMend that and repeat the step, or add --force."
+                "Nothing was changed because this step would lock out a node or user:\n  {list}\nFix \
+                 these problems and repeat the step, or add --force."
             ),
         ))
     }
@@ -244,7 +262,7 @@ impl Rotation {
 
     fn next(&mut self, task: &str, step: &str) {
         self.said.push(format!(
-            "{task} Then: leasehold certs rotate {step} --dir {}",
+            "{task} Then run: leasehold certs rotate {step} --dir {}",
             self.authority.dir.display()
         ));
     }

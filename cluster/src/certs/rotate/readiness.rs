@@ -62,17 +62,18 @@ fn obstacles(status: &v1::StatusAnswer, nodes: &[v1::StoreNodeInfo], new: &str, 
 fn obstacle(said: Option<&v1::ProcessInfo>, new: &str, need: Need) -> Option<&'static str> {
     let Some(said) = said else {
         return Some(
-            "is not heard, so nobody knows which files it has: start it, or take it out of the cluster",
+            "is down, so its certificates cannot be checked; start it or remove it from the cluster",
         );
     };
     if said.trusted.is_empty() {
         Some(
-            "does not tell its authorities, as older releases and plain text do not: upgrade it, or give it [tls]",
+            "does not report its trusted CAs because it runs an older release or does not use TLS; \
+             upgrade it or configure [tls]",
         )
     } else if !said.trusted.iter().any(|trusted| trusted == new) {
-        Some("does not trust the new authority yet: copy both ca.pem and crl.pem to it")
+        Some("does not trust the new CA yet; copy both ca.pem and crl.pem to it")
     } else if need == Need::Certificate && said.authority != new {
-        Some("still uses a certificate of the old authority: copy its new certificate and key to it")
+        Some("still uses a certificate from the old CA; copy its new certificate and key to it")
     } else {
         None
     }
@@ -108,7 +109,7 @@ mod tests {
             let found = obstacles(&status, &nodes, "new", need);
             found.iter().map(|why| why.split(' ').take(5).collect::<Vec<_>>().join(" ")).collect()
         };
-        let always = ["frontend a is not heard,", "frontend c does not trust", "frontend d does not tell"];
+        let always = ["frontend a is down, so", "frontend c does not trust", "frontend d does not report"];
         assert_eq!(found(Need::Trust), always);
         assert_eq!(found(Need::Certificate), [&always[..], &["store b still uses a"]].concat());
     }

@@ -162,7 +162,7 @@ fn authorities_that_were_put_together_by_hand_are_left_alone() {
     let both = [fs::read(&anna.ca).unwrap(), fs::read(other.ca_file()).unwrap()].concat();
     fs::write(&anna.ca, &both).unwrap();
     for words in ["trust", "reissue --force", "finish --force"] {
-        assert!(step(&dir, words).unwrap_err().message.contains("did not put there"));
+        assert!(step(&dir, words).unwrap_err().message.contains("were not added by"));
     }
     assert_eq!(fs::read(&anna.ca).unwrap(), both);
 }

@@ -92,9 +92,11 @@ pub(crate) fn tell_left_out() {
     let left_out = std::mem::take(&mut limits.left_out);
     drop(limits);
     let counts: Vec<String> = left_out.iter().map(|(name, count)| format!("{count} of {name}")).collect();
+    // Log reference: Some events exceeded the log rate limit. This message appears at most once a minute and
+    // counts the suppressed lines by event name. Look up those events to find the cause.
     tracing::warn!(
         event = "lines_left_out",
-        "some messages come too often, and lines were left out: {}",
+        "log rate limit exceeded; suppressed lines: {}",
         counts.join(", ")
     );
 }

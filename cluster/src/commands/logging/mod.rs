@@ -41,9 +41,7 @@ pub(super) fn begin(config: LogConfig) {
         None => EnvFilter::new(default),
         Some(Ok(filter)) => filter,
         Some(Err(wrong)) => {
-            output::tell(format_args!(
-                "warning: {wrong}. What is logged is as without it: from `{level}` on"
-            ));
+            output::tell(format_args!("warning: {wrong}. Using the configured level `{level}`"));
             EnvFilter::new(default)
         }
     };
@@ -51,7 +49,7 @@ pub(super) fn begin(config: LogConfig) {
         Ok(journal) => journal,
         Err(error) => {
             output::tell(format_args!(
-                "warning: journald cannot be reached, so the log goes to standard output: {error}"
+                "warning: cannot connect to journald, logging to standard output instead: {error}"
             ));
             None
         }
@@ -101,15 +99,16 @@ fn read(given: &str) -> Result<EnvFilter, String> {
         let meant =
             nearest(word, LEVELS).map_or_else(String::new, |meant| format!(" (did you mean `{meant}`?)"));
         format!(
-            "{OVERRIDE} is `{given}`, and `{word}` is no level{meant}: there are {}; for one module write \
-             leasehold_store=debug",
+            "{OVERRIDE}={given}: unknown level `{word}`{meant}; expected one of {}, or a per-module level \
+             such as leasehold_store=debug",
             LEVELS.join(", ")
         )
     };
     match parts.find(|part| !is_sound(part)) {
         Some(part) => Err(wrong(part)),
-        None => EnvFilter::try_new(given)
-            .map_err(|error| format!("{OVERRIDE} is `{given}`, which cannot be read: {error}")),
+        None => {
+            EnvFilter::try_new(given).map_err(|error| format!("{OVERRIDE}={given}: invalid filter: {error}"))
+        }
     }
 }
 
@@ -140,9 +139,9 @@ mod tests {
         let wrong = read("debgu").unwrap_err();
         assert_eq!(
             wrong,
-            "LEASEHOLD_LOG is `debgu`, and `debgu` is no level (did you mean `debug`?): there are off, error, warn, info, \
-             debug, trace; for one module write leasehold_store=debug"
+            "LEASEHOLD_LOG=debgu: unknown level `debgu` (did you mean `debug`?); expected one of off, \
+             error, warn, info, debug, trace, or a per-module level such as leasehold_store=debug"
         );
-        assert!(read("info,leasehold_store=loud").unwrap_err().contains("`loud` is no level: there are"));
+        assert!(read("info,leasehold_store=loud").unwrap_err().contains("unknown level `loud`; expected"));
     }
 }
