@@ -5,33 +5,31 @@ page README.md router
 take 'make help'
 bash -c "$command" >"$WORK/said" 2>&1 || fail "$command"
 
-page docs/node-files.md dhcp1
+page docs/reference/node-files.md dhcp1
 run 'config check' 'keep = "90d"'
 for number in 1 2 3; do
     block toml $number >"$WORK/example.toml"
     leasehold config check "$WORK/example.toml" >"$WORK/said" 2>&1 || fail "example $number of $current_page has errors"
 done
 
-page docs/network-file.md desk
+page docs/reference/network-file.md desk
 cp "$site/network.toml" "$WORK/desk/home"
 run 'config check' lan-addresses
 run 'network apply'
 run 'network show' lan-addresses
 run 'config schema'
 
-page docs/moving-from-kea.md desk
+page docs/guides/migration.md desk
 cp cluster/src/import/kea-dhcp6.conf "$WORK/desk/home"
 echo 00:03:00:01:52:54:00:00:00:07 >"$WORK/desk/home/kea-dhcp6-serverid"
 run 'import kea' 'left out'
 run 'config check' 00:03:00:01:52:54:00:00:00:07
 
-page docs/moving-from-dhcpd.md desk
 cp cluster/src/import/dhcpd6.conf "$WORK/desk/home"
 echo 'server-duid 00:03:00:01:52:54:00:00:00:08;' >"$WORK/desk/home/dhcpd6.leases"
 run 'import dhcpd' 'left out'
 run 'config check' 00:03:00:01:52:54:00:00:00:08
 
-page docs/moving-leases.md desk
 rm "$WORK/desk/home/kea-dhcp6-serverid"
 cat >"$WORK/desk/home/kea-leases6.csv" <<END
 address,duid,valid_lifetime,expire,subnet_id,pref_lifetime,lease_type,iaid,prefix_len,fqdn_fwd,fqdn_rev,hostname
@@ -41,7 +39,7 @@ run '--dry-run' '0 would be taken, 1 over'
 run 'import leases' '0 taken, 1 over'
 run 'export kea' kea-leases6.csv
 
-page docs/hosts.md desk
+page docs/guides/reservations.md desk
 block csv 1 >"$WORK/desk/home/hosts.csv"
 run 'add printer'
 run 'add flat-7'

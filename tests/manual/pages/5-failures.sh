@@ -13,38 +13,39 @@ hand_to_stores() { # file
 }
 has_incarnation() { prints "\"incarnation\": ?$1\b" admin --output json status; }
 
-page docs/operations/store-nodes.md dhcp3
+page docs/guides/maintenance.md dhcp3
 stop store dhcp3
 for file in "$WORK"/dhcp3/var/lib/leasehold-store/log*/CURRENT; do echo damaged >"$file"; done
 serve --rejoin store dhcp3
 wait_until grep damage_set_aside "$WORK/dhcp3/run/leasehold-store.log"
 wait_until is_well
 
-page docs/operations/frontend-host.md dhcp2
+page docs/guides/planning.md dhcp2
 stop frontend dhcp2
 serve 'leasehold frontend' frontend dhcp2
 wait_until is_well
 
-page docs/operations/backup.md desk
+page docs/guides/recovery.md desk
 run 'backup site.backup' 'is sound'
 run 'backup --check' 'is sound'
 
-page docs/operations/store-out-of-reach.md dhcp1
+machine=dhcp1
 crash store dhcp2 dhcp3
 machine=desk look '--stale status' 'do not answer'
 crash store dhcp1
 look frontend-status 'out of reach'
 lease "${relayed[@]}"
 
-page docs/operations/backup.md dhcp1
+# The page restores a backup and an export with the same command. Its comment distinguishes it from --without-waiting.
+restore='--restore state.export    #'
+cp "$WORK/desk/home/site.backup" "$WORK/desk/home/state.export"
 empty_data_folders
-hand_to_stores "$WORK/desk/home/site.backup"
-serve --restore store "${stores[@]}"
+hand_to_stores "$WORK/desk/home/state.export"
+serve "$restore" store "${stores[@]}"
 wait_until has_incarnation 2
 wait_until prints ACTIVE admin leases
 
-page docs/operations/lost-quorum.md dhcp1
-for founding in '3 --restore' '4 --without-waiting'; do
+for founding in "3 $restore" '4 --without-waiting'; do
     wait_until prints "\"incarnation\": ?$((${founding% *} - 1))\b" admin --stale --output json status
     crash store "${stores[@]}"
     rm -f "$WORK/dhcp1/home/state.export"
@@ -58,9 +59,9 @@ wait_until is_well
 lease "${relayed[@]}"
 
 crash frontend dhcp1
-page docs/operations/failures.md desk
+page docs/guides/recovery.md desk
 code=7 look 'status --check' COMMUNICATIONS-INTERRUPTED
-page docs/administration.md desk
+page docs/guides/administration.md desk
 run declare-down
 run 'admin conflicts'
 sed '/^secondary/d; s/fe-a/fe-b/' "$site/network.toml" >"$WORK/desk/home/network.toml"
