@@ -34,7 +34,7 @@ pub fn run(command: &NodeCommand) -> Result<(), Failure> {
             () = signals::serve_until_asked_to_stop(watched, metrics) => {}
             // Log reference: The frontend's packet thread exited, so the frontend is shutting down. Restart
             // it and report a bug, including the preceding log lines.
-            () = ended => tracing::error!(event = "packet_thread_ended", "the packet thread exited unexpectedly"),
+            () = ended => tracing::error!(event = "packet_thread_ended", "the packet thread has failed"),
         }
     });
     // The frontend's own threads do the rest, so this call may block the runtime.

@@ -95,7 +95,7 @@ async fn answer(console: &Rc<Console>, request: Request<Incoming>) -> Response<B
     if !console.guard.has_key(&head.headers) {
         return refusal(
             StatusCode::UNAUTHORIZED,
-            "missing or invalid access key; open the link printed by `leasehold console`",
+            "open the link printed by `leasehold console`; the access key is missing or invalid",
         );
     }
     let Ok(body) = Limited::new(body, OCTETS_MAX.try_into().unwrap_or(usize::MAX)).collect().await else {

@@ -13,8 +13,9 @@ use crate::admin::hosts::waits;
 use crate::config::{Checked, ConfigError, NetworkConfig, differences, in_place_of};
 use crate::exit::{ExitKind, Failure};
 
-const OLD_LEADER: &str = "warning: the store's leader runs release 0.1.0, which ignores unknown keys and assigns new \
-    addresses to the clients of any pool that is renamed, moved or resized. Finish the upgrade first";
+const OLD_LEADER: &str = "warning: the store's leader runs release 0.1.0, which ignores unknown keys and \
+    assigns new addresses to the clients of any pool that is renamed, moved or resized. Finish the \
+    upgrade first";
 
 /// The network in force, if there is one. Waits a moment for a leader: a site's first network is applied just after its
 /// nodes were started.
@@ -87,8 +88,7 @@ impl Plan {
         let reserved = changed_reservations(in_force.as_ref().map_or(&[], |old| &old.hosts), &wanted.hosts);
         let planned = access.call(async |mut store| store.apply_network(request.clone()).await).await?;
         if !planned.counts_changes && wanted.classes.iter().any(|class| !class.test.is_empty()) {
-            let message = "the leader runs release 0.1.0, which would discard the `test` key of a class; upgrade it \
-                first";
+            let message = "the leader runs release 0.1.0, which drops class `test` keys; upgrade it first";
             return Err(Failure::new(ExitKind::Refused, message));
         }
         let mut change = AppliedView { left_out, ..AppliedView::of(&planned, true) };

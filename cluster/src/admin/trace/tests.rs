@@ -109,7 +109,7 @@ fn sec_07_a_block_says_what_came_what_was_decided_and_why_and_hostile_text_is_es
     assert_eq!(
         lines,
         [
-            "01:01:01.042 fe-a #9 (after #7) request 010203 from fe80::1 on eth0, judged-anew",
+            "01:01:01.042 fe-a #9 (after #7) request 010203 from fe80::1 on eth0, re-evaluated",
             "    decision  answered with reply: the partner is not live (partner_down)",
             "    client    duid 0001aa",
             "    relay     link -, peer -, interface-id 1b5b324a",

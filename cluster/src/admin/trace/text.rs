@@ -70,9 +70,22 @@ fn head(event: &Event) -> String {
         let _ = write!(out, " on {interface}");
     }
     if event.occasion != "arrived" {
-        let _ = write!(out, ", {}", event.occasion);
+        let _ = write!(out, ", {}", occasion_label(&event.occasion));
     }
     out
+}
+
+/// The human-readable form of the JSON field `occasion`, whose values are stable.
+fn occasion_label(occasion: &str) -> &str {
+    match occasion {
+        "judged-anew" => "re-evaluated",
+        "asked-anew" => "adoption query retried",
+        "undecided-in-time" => "adoption query timed out",
+        "partner-had-its-time" => "timed out waiting for the partner",
+        "partner-gave-no-sign" => "no binding update from the partner",
+        "range-came" => "range granted",
+        other => other,
+    }
 }
 
 fn decision(event: &Event) -> String {

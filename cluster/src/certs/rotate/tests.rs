@@ -81,7 +81,7 @@ fn each_step_goes_on_from_where_it_was_interrupted() {
     // One of the two files of a holder was replaced.
     for (stale, file) in [(&old.cert, &anna.cert), (&old.key, &anna.key)] {
         fs::copy(stale, file).unwrap();
-        assert!(step(&dir, "finish").unwrap_err().message.contains("has no new certificate"));
+        assert!(step(&dir, "finish").unwrap_err().message.contains("has not been reissued"));
         step(&dir, "reissue").unwrap();
         assert_eq!(load(&anna).authority(), Some(both[1].as_str()));
     }
