@@ -31,7 +31,7 @@ mod tests {
         }
         assert!(parse_duid("duid=[00:01:ab:0c").is_err());
         let hint_to = |text: &str| hint(Some(&parse_duid(text).unwrap()));
-        assert!(hint_to("52:54:00:12:34:56").unwrap().contains("often 00:03:00:01:52:54:00:12:34:56"));
+        assert!(hint_to("52:54:00:12:34:56").unwrap().contains("often uses 00:03:00:01:52:54:00:12:34:56"));
         assert_eq!(hint_to("00:03:00:01:52:54:00:12:34:56"), None);
     }
 }

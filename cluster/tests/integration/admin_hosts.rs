@@ -43,7 +43,7 @@ fn hosts_are_added_imported_exported_and_removed() {
     cluster.wait_serving(&["fe-a"]).unwrap();
 
     let add = "hosts add printer --mac 5254.0012.3456 --options sol_max_rt=3600 --address 2001:db8::";
-    assert!(run(&format!("{add}8"), 5).1.contains("host `nas` of the network file"));
+    assert!(run(&format!("{add}8"), 5).1.contains("host `nas` in the network file"));
     assert!(run(&format!("{add}9"), 0).0.starts_with("Hosts: 1 added.\nReservation changes are in effect"));
     run(&format!("{add}a"), 5);
     assert_eq!(data(&format!("{add}a --replace"), 0)["changed"], 1);
@@ -72,6 +72,6 @@ fn hosts_are_added_imported_exported_and_removed() {
     assert!(run("lease free fd00:1::/56 --i-made-sure", 0).0.contains("fd00:1::/56"));
     let (said, refused) = run("hosts remove printer nas", 5);
     assert!(said.contains("2001:db8::a will stop being reserved") && said.contains("fe-a"), "{said}");
-    assert!(refused.contains("stands in the network file"), "{refused}");
+    assert!(refused.contains("is defined in the network file"), "{refused}");
     assert_eq!(data("hosts --waiting --address 2001:db8::a", 0)["waits"][0]["waits_for"][0]["who"], "fe-a");
 }

@@ -266,7 +266,7 @@ async fn a_backup_that_is_not_whole_replaces_nothing_and_leaves_nothing() {
     let store = serve(Node::default()).await.to_string();
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("backup");
-    for (before, words) in [("LHSTORE\nof yesterday", "checksum is wrong"), ("[admin]", "is no backup")] {
+    for (before, words) in [("LHSTORE\nof yesterday", "checksum mismatch"), ("[admin]", "is not a readable backup")] {
         std::fs::write(&file, before).unwrap();
         let said = admin(&["--store", &store, "backup", file.to_str().unwrap()]).await.unwrap_err().message;
         assert!(said.contains(words), "{said}");
