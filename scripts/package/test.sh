@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Tries package, tarball and container as an operator would, with the commands of docs/operations/install.md and
-# upgrading.md. Each machine is a bare system with systemd as its first process. They share one link, in a network namespace
-# of this script's own. Needs root.
+# Tests the package, tarball and container with the commands in docs/getting-started.md and docs/guides/. Each machine is a
+# minimal system booted with systemd. The machines share one link in a private network namespace. Needs root, takes about
+# ten minutes, and is not part of CI. Not covered: Docker Engine, the real base image, needrestart and reboots.
 #
 # Usage: scripts/package/test.sh PROGRAM [PART...]
 #   PART      one, tarball, site, first-release, container; all of them unless told otherwise
@@ -45,8 +45,8 @@ export PROGRAM=$program DIST=${BUILT:-$work/dist}
 if [ -z "${BUILT:-}" ]; then
     step "Build"
     # Without MAKEFLAGS, the variables of a make that called this script do not go before these two.
-    MAKEFLAGS='' page here install "The package" 1
-    MAKEFLAGS='' page here install "The tarball" 1
+    MAKEFLAGS='' page here getting-started "Install the package" 1
+    MAKEFLAGS='' page here getting-started Tarball 1
     check "lintian has no warning" lintian --fail-on error,warning "$DIST"/*.deb
 fi
 package=$(echo "$DIST"/*.deb)
@@ -57,5 +57,5 @@ for part; do
     end_machines
     end_containers
 done
-[ "$*" != "${all_parts[*]}" ] || [ -n "${BUILT:-}" ] || all_pages_ran install upgrading
+[ "$*" != "${all_parts[*]}" ] || [ -n "${BUILT:-}" ] || all_blocks_ran
 step "Passed: $*"

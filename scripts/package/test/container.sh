@@ -59,10 +59,10 @@ part_container() {
     cp -r --parents .dockerignore deploy/container/{Containerfile,compose.yaml,ready.sh} "$here"
     cp -r "$DIST" "$here/dist"
     start_podman
-    page here install Containers 1
+    page here getting-started Containers 1
     for name in store-1 store-2 store-3; do soon 60 "$name is healthy" is_healthy $name; done
     check "fe-a is not, without a network" is_unhealthy fe-a
-    here=$here/deploy/container page here install Containers 2
+    here=$here/deploy/container page here getting-started Containers 2
     for name in fe-a fe-b; do soon 60 "$name is healthy" is_healthy $name; done
     check "100 clients behind a relay get leases" relayed_load
     podman stop "$(container_of fe-a)" "$(container_of store-1)" >/dev/null

@@ -1,6 +1,7 @@
 # Part of scripts/package/test.sh: machines on one link, a real client, and load.
 
 declare -A number=([a]=a [b]=b [c]=c [client]=e) nspawn=() init=()
+declare -A tutorial_name=([a]=dhcp1 [b]=dhcp2 [c]=dhcp3)
 cgroup=/sys/fs/cgroup/leasehold-package-test-$$
 load_pid=
 
@@ -36,7 +37,9 @@ boot() { # machines
         systemd-id128 new >"$root/etc/machine-id"
         echo "$name" >"$root/etc/hostname"
         : >"$root/etc/resolv.conf"
-        for other in a b c; do echo "2001:db8:1::${number[$other]} $other.example.net"; done >"$root/etc/hosts"
+        for other in a b c; do
+            echo "2001:db8:1::${number[$other]} $other.example.net ${tutorial_name[$other]}.example.net"
+        done >"$root/etc/hosts"
         install -Dm600 "$work/id_ed25519" "$root/root/.ssh/id_ed25519"
         install -Dm600 "$work/id_ed25519.pub" "$root/root/.ssh/authorized_keys"
         echo "*.example.net $(cat "$BASE/etc/ssh/ssh_host_ed25519_key.pub")" >"$root/root/.ssh/known_hosts"

@@ -4,23 +4,23 @@ install_and_lease() { # heading, number of the block that installs
     local began
     boot a client
     began=$(date +%s%3N)
-    page a install "$1" "$2"
+    page a getting-started "$1" "$2"
     check "nothing runs or is enabled yet" on a '
         for unit in leasehold-store leasehold-frontend; do
             [ "$(systemctl is-active $unit) $(systemctl is-enabled $unit)" = "inactive disabled" ]
         done'
-    page a install "A site on one machine" 1
+    page a getting-started "Run on one machine" 1
     first_lease
     echo "from the installation to the first lease: $(($(date +%s%3N) - began)) ms"
-    page a install "A site on one machine" 2
+    page a getting-started "Run on one machine" 2
     soon 10 "the store knows the lease" on a "leasehold admin lease $address"
 }
 
-part_tarball() { install_and_lease "The tarball" 2; }
+part_tarball() { install_and_lease Tarball 2; }
 
 part_one() {
-    install_and_lease "The package" 2
-    page a install "The services" 1
+    install_and_lease "Install the package" 2
+    page a getting-started "Manage the services" 1
     sandbox
     watchdog
     certificates
@@ -84,7 +84,7 @@ certificates() {
     local store frontend pids
     step "Certificates"
     store=$(expiry 9547) frontend=$(expiry 9548) pids=$(main_pid a "leasehold-store leasehold-frontend")
-    page a install "Files and their rights" 1
+    page a guides/certificates "Renew certificates" 2
     soon 30 "the store uses its renewed certificate" expires_after 9547 "$store"
     soon 30 "the frontend uses its renewed certificate" expires_after 9548 "$frontend"
 
@@ -92,7 +92,7 @@ certificates() {
     on a "leasehold certs issue --dir /etc/leasehold/authority --role store --name store-1 --days 500 --out new >/dev/null
         mv new/store-store-1.key /etc/leasehold/store/key.pem
         mv new/store-store-1.pem /etc/leasehold/store/cert.pem"
-    page a install "Files and their rights" 2
+    page a guides/certificates "Fix file permissions" 1
     soon 30 "the store uses a new key that root moved in" expires_after 9547 "$store"
     check "neither was restarted" test "$(main_pid a "leasehold-store leasehold-frontend")" = "$pids"
 }
@@ -120,10 +120,10 @@ has_incarnation() { on a "leasehold admin --output json status" | jq -e ".incarn
 restore() {
     local had=$address
     step "Backup and restore"
-    page a install "Options for one start" 1
-    page a install "Options for one start" 2
+    page a guides/recovery "Take a backup" 1
+    page a guides/recovery "Restore with the package" 1
     soon 30 "the cluster is founded anew" has_incarnation 2
-    page a install "Options for one start" 3
+    page a guides/recovery "Restore with the package" 2
     on a "systemctl restart leasehold-store"
     soon 30 "the store knows the lease, also after a start without options" on a "leasehold admin lease $address"
     ask_anew '/^default-duid/!d'

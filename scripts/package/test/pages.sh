@@ -21,7 +21,7 @@ soon() { # seconds, what must come to hold, command
 blocks() {
     awk '/^ *```/ { shell = !open && /```sh$/; open = !open; count += shell; next }
         !open && sub(/^#+ /, "") { heading = $0; count = 0 }
-        shell { sub(/^ +/, ""); print heading "\t" count "\t" $0 }' "docs/operations/$1.md"
+        shell { sub(/^ +/, ""); print heading "\t" count "\t" $0 }' "docs/$1.md"
 }
 
 page() { # machine or `here`, page, heading, number of the block
@@ -33,9 +33,18 @@ page() { # machine or `here`, page, heading, number of the block
     printf '%s\t%s\t%s\n' "$2" "$3" "$4" >>"$work/ran"
 }
 
-all_pages_ran() {
-    local name left
-    left=$(for name; do blocks "$name" | cut -f1,2 | sed "s/^/$name\t/"; done | sort -u | grep -vxFf "$work/ran" || true)
+block_names() { blocks "$1" | cut -f1,2 | sed "s,^,$1\t,"; }
+
+# The sections that tests/manual/not-run.txt leaves to this test. tests/manual runs the rest.
+required_blocks() {
+    block_names getting-started | grep -vE 'Start the services|Apply the network file|Check the cluster|Try a failover'
+    block_names guides/maintenance | grep Upgrade
+    block_names guides/recovery | grep 'Restore with the package'
+}
+
+all_blocks_ran() {
+    local left
+    left=$(required_blocks | sort -u | grep -vxFf "$work/ran" || true)
     [ -z "$left" ] || fail "no part runs these blocks:"$'\n'"$left"
     echo "ok: all $(sort -u "$work/ran" | wc -l) blocks of commands in the pages were run"
 }

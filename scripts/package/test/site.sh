@@ -25,8 +25,10 @@ runs_installed_program() { on "$1" "test /proc/$(main_pid "$1" "$2")/exe -ef /us
 part_site() {
     local name command
     boot a b c client
-    for name in a b c; do page $name install "The package" 2; done
-    page a install "A site on three machines" 1 | tee "$work/init.said"
+    # The tutorial's frontends listen for relays on eth1.
+    for name in a b; do on $name 'ip link add eth1 up type veth peer name relay; ip link set relay up'; done
+    for name in a b c; do page $name getting-started "Install the package" 2; done
+    page a getting-started "Generate the configuration" 1 | tee "$work/init.said"
     renew_often /etc/leasehold/network.toml
     # The cluster is founded a moment after its last node is up, which is sooner than a person types.
     while read -r command; do soon 20 "$command" on a "$command"; done < <(sed '1,/^Next:/d' "$work/init.said")
@@ -49,16 +51,16 @@ upgrade_packages() {
     step "Upgrade by package"
     bring_newer_package
     start_load 75
-    page a upgrading "The order" 1
+    page a guides/maintenance "Upgrade order" 1
     for name in $(followers_then_leader); do
         was=$(main_pid "$name" leasehold-frontend)
-        page "$name" upgrading "With the package" 2
+        page "$name" guides/maintenance "Upgrade the package" 2
         check "$name runs the new store node" runs_installed_program "$name" leasehold-store
         check "its frontend was left alone" test "$(main_pid "$name" leasehold-frontend)" = "$was"
         settled
     done
     for name in a b; do
-        page $name upgrading "With the package" 3
+        page $name guides/maintenance "Upgrade the package" 3
         check "$name runs the new frontend" runs_installed_program $name leasehold-frontend
         settled
     done
@@ -68,7 +70,7 @@ upgrade_packages() {
     # Without LEASEHOLD_RESTART, all that runs is restarted, and nothing else is started.
     bring_newer_package
     for name in b c; do
-        page $name upgrading "With the package" 1
+        page $name guides/maintenance "Upgrade the package" 1
         check "$name runs the new store node" runs_installed_program $name leasehold-store
         settled
     done
@@ -81,15 +83,15 @@ remove_package() {
     step "Removal, on the machine of the primary frontend"
     start_load 45
     client_renews "before the removal"
-    page a install "Remove it" 1
+    page a getting-started Uninstall 1
     check "both services have stopped" on a '! systemctl is-active leasehold-store leasehold-frontend'
     client_renews "without machine a"
     kept=$(on a "$files")
-    page a install "Remove it" 2
+    page a getting-started Uninstall 2
     check "the purge left data and files alone" test "$(on a "$files")" = "$kept"
     check "the leases are among them" grep /var/lib/leasehold-store/ <<<"$kept"
     judge_load
-    page a install "The package" 2
+    page a getting-started "Install the package" 2
     on a "systemctl enable --now leasehold-store leasehold-frontend"
     settled
     client_renews "with machine a back"

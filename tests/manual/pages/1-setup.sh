@@ -16,10 +16,11 @@ crash frontend first
 crash store first
 
 add_machine single 22
-page docs/setup.md single
+page docs/getting-started.md single
 run '--start' 'Both services run'
 look 'admin status' NORMAL
 lease --interface eth0
+look 'admin leases' ACTIVE
 crash frontend single
 crash store single
 
@@ -38,11 +39,16 @@ wait_until is_well
 look 'status --check' 'nothing needs a person'
 prelude='' machine=router run 'leasehold load'
 look 'admin leases' ACTIVE
-diff <(block toml 1) <(tail -n +3 "$site/network.toml") >"$WORK/said" || fail "init writes another network than setup.md shows"
+diff <(block toml 1) <(tail -n +3 "$site/network.toml") >"$WORK/said" || fail "init writes another network than $current_page shows"
+
+run 'frontend drain'
+look 'admin status' PARTNER-DOWN
+prelude='' machine=router run 'leasehold load'
+run 'frontend undrain'
+wait_until is_well
 
 # A link, and a frontend for it. Both are taken out again, so that the site is the one that the other pages speak of.
-{ block toml 1 && block toml 2 && block toml 3; } >"$WORK/desk/home/larger.toml"
-wait_until admin network apply larger.toml
+page docs/guides/administration.md desk
 keep 'cd /etc/leasehold'
 keep 'new='
 run mkdir
@@ -50,15 +56,17 @@ run 'certs issue'
 run 'mv authority'
 run 'mv authority'
 run 'cp authority'
-block toml 4 >"$site/machines/dhcp3.example.net/frontend.toml"
+run 'sed '
 run 'scp -r $new'
 run 'ssh root@dhcp3'
+{ cat "$site/network.toml" && block toml 1; } >"$WORK/desk/home/larger.toml"
+wait_until admin network apply larger.toml
 wait_until is_well
 lease --relay --link-address 2001:db8:2::1 --server '[2001:db8:ff::13]:547' --server '[2001:db8:ff::12]:547'
 stop frontend dhcp3
 wait_until admin network rollback 1
 
-page docs/operations/relays.md dhcp1
+page docs/guides/planning.md dhcp1
 block nft 1 | tee "$WORK"/dhcp{1,2,3}/home/leasehold.nft >/dev/null
 for machine in "${stores[@]}"; do run 'nft -f'; done
 # The rules stay for all that follows.

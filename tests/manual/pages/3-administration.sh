@@ -13,26 +13,19 @@ after_rebind() { # command
 }
 wait_until after_rebind prints ACTIVE admin lease 2001:db8:1::7
 
-page docs/administration.md desk
+page docs/guides/administration.md desk
 wait_until is_well
 look 'admin status' NORMAL
 look 'admin pools' lan-prefixes
 look 'admin frontends' fe-b
 look 'admin nodes' store-3
-look 'status --check' 'nothing needs a person'
-look 'admin events' leads
-look 'events --after' NORMAL
 look 'admin lease 2001' ACTIVE
 look 'admin leases --duid' 2001:db8:1::7
 look 'leases --link' ACTIVE
+look '--filter' 2001:db8:1::7
 serve 'admin trace' trace desk
 wait_until after_rebind grep 2001:db8:1::7 "$WORK/desk/run/leasehold-trace.log"
 stop trace desk
-for what in events leases pools; do
-    serve "follow $what" follow desk
-    wait_until grep following "$WORK/desk/run/leasehold-follow.log"
-    stop follow desk
-done
 look 'admin audit' Admin/PutHosts
 
 run 'network show'
@@ -48,7 +41,7 @@ run '--dry-run' dns_servers
 run '--note' version
 edit_network 54 's/^reconfigure = false/reconfigure = true/'
 run '--only main' version
-run 'network history' 'guests get a pool'
+run 'network history' 'add a guest pool'
 run 'diff 7 9' dns_servers
 run 'diff current'
 run 'admin reconfigure'
@@ -59,10 +52,10 @@ wait_until prints PARTNER-DOWN admin status
 run 'frontend undrain'
 wait_until is_well
 
-page docs/operations/failures.md desk
+page docs/guides/recovery.md desk
 look 'status --check' 'nothing needs a person'
 
-page docs/operations/monitoring.md dhcp1
+page docs/guides/monitoring.md dhcp1
 look /metrics leasehold_frontend_messages_total
 look /livez ok
 look /readyz ok
@@ -70,8 +63,13 @@ machine=desk
 look 'status --check' 'nothing needs a person'
 look 'admin events' leads
 look 'events --after' NORMAL
+for what in events leases pools; do
+    serve "follow $what" follow desk
+    wait_until grep following "$WORK/desk/run/leasehold-follow.log"
+    stop follow desk
+done
 
-page docs/operations/history.md desk
+page docs/guides/history.md desk
 look 'history 2001:db8:1::7' held
 run '--at'
 look '--duid' 2001:db8:1::7
@@ -84,9 +82,9 @@ hash=$(grep -oE '[0-9a-f]{64}' "$WORK/said")
 stop store dhcp3
 cp "$WORK/desk/home/history.key" "$WORK/dhcp3/etc/leasehold"
 sed -i "/^keep/a $(block toml 2 | grep ^file)\nhash_key = \"history.key\"" "$WORK/dhcp3/etc/leasehold/store.toml"
-page docs/operations/store-nodes.md dhcp3
+page docs/guides/maintenance.md dhcp3
 serve 'leasehold store' store dhcp3
 wait_until is_well
-page docs/administration.md desk
+page docs/guides/administration.md desk
 run 'lease free'
 wait_until grep "${hash:0:32}" "$WORK/dhcp3/var/log/leasehold/history.log"

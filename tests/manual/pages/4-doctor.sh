@@ -1,6 +1,6 @@
 # The doctor finds nothing on the healthy site, from outside and on a node's machine.
 
-page docs/operations/doctor.md desk
+page docs/guides/monitoring.md desk
 look 'leasehold doctor' 'nothing needs a person'
 look '--output json' '"findings": \[\]'
 machine=dhcp1

@@ -1,15 +1,17 @@
-# The authority and all certificates are rotated. No node is restarted.
+# The CA and all certificates are rotated. No node is restarted.
 
-page docs/operations/rotating.md desk
-keep 'cd /etc/leasehold'
-keep 'hand_out()'
+open_certificates_page
+# The CA directory is lost, and is recreated from a node's files as the page describes.
+rm -r "$site/authority"
+mkdir -p "$site/authority/issued"
+cp "$WORK"/dhcp3/etc/leasehold/store/{ca,crl}.pem "$site/authority"
 before=$(<"$WORK/dhcp3/etc/leasehold/store/key.pem")
 run 'rotate trust' 'The new authority'
-run hand_out
+run distribute
 look 'rotate reissue' 'store/store-3 has a new key'
-run hand_out
+run distribute
 look 'rotate finish' 'is trusted now'
-run hand_out
+run distribute
 [ "$(<"$WORK/dhcp3/etc/leasehold/store/key.pem")" != "$before" ] || fail "the new key did not reach its node"
 cmp "$site/authority/ca.pem" "$WORK/dhcp3/etc/leasehold/store/ca.pem"
 [ "$(rights)" = "$rights_before" ] || fail "the rights of the certificate files have changed"
