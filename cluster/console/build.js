@@ -19,7 +19,7 @@ const { outputFiles, metafile } = await build({
 const folders = Object.keys(metafile.inputs).map((path) => path.match(/^.*node_modules\/(@[^/]+\/)?[^/]+/)?.[0]);
 const licenses = [...new Set(folders.filter(Boolean))].sort().map((folder) => {
   const { name, version, license } = JSON.parse(readFileSync(`${folder}/package.json`, "utf8"));
-  if (license !== "MIT") throw new Error(`${name} is under ${license}: see that the program may include it`);
+  if (license !== "MIT") throw new Error(`${name} is licensed under ${license}; check that it can be bundled`);
   const file = readdirSync(folder).find((file) => /^license/i.test(file));
   return `${name} ${version}\n\n${readFileSync(`${folder}/${file}`, "utf8").trim()}\n`;
 });

@@ -32,7 +32,7 @@ export function App() {
     document.title = [TITLES.get(section), name, "Leasehold"].filter(Boolean).join(" · ");
   }, [section, name]);
   useEffect(() => {
-    // As after a real link: a screen reader, and the Tab key, go on at the new page.
+    // Move the focus as a page load would, for screen readers and keyboard users.
     const begin = () => {
       main.current?.focus({ preventScroll: true });
       scrollTo(0, 0);
@@ -44,7 +44,7 @@ export function App() {
     <>
       <header className="top">
         <button type="button" className="skip" onClick={() => main.current?.focus()}>
-          Skip to the content
+          Skip to content
         </button>
         <p className="brand">
           Leasehold <span title={cluster?.source}>{name}</span>
@@ -82,7 +82,7 @@ export function App() {
         )}
       </main>
       <footer className="quiet">
-        {cluster && `Connected by ${cluster.source}. `}
+        {cluster && `Connected using ${cluster.source}. `}
         <a href="licenses.txt">Licenses</a>
       </footer>
     </>
@@ -90,14 +90,14 @@ export function App() {
 }
 
 function StoreProblem({ cluster }: { cluster: Cluster }) {
-  // The details change each second, and stand outside the alert so that they are not read out each time.
+  // The details change every second. Keep them outside the alert so that screen readers do not repeat them.
   return (
     <div className="note bad">
       <p role="alert">
-        <strong>The store's leader does not answer.</strong> Frontends go on serving from their reserves, and this page
-        cannot see them.
+        <strong>The store leader is unreachable.</strong> Frontend status is unavailable. Running frontends continue to
+        serve clients from their reserves.
       </p>
-      <p>{`This is what ${cluster.status.node} knew ${span(cluster.age_ms)} ago.`}</p>
+      <p>{`Last updated ${span(cluster.age_ms)} ago from ${cluster.status.node}.`}</p>
       <pre>{cluster.problem}</pre>
     </div>
   );

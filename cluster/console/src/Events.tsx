@@ -16,15 +16,15 @@ export function Events() {
           Filter <input type="search" value={filter} onChange={(event) => setFilter(event.target.value)} />
         </label>
         <label>
-          <input type="checkbox" checked={onlyAlarms} onChange={(event) => setOnlyAlarms(event.target.checked)} /> Only
-          alarms
+          <input type="checkbox" checked={onlyAlarms} onChange={(event) => setOnlyAlarms(event.target.checked)} />{" "}
+          Alarms only
         </label>
       </div>
       <div className="card">
         <EventList events={events.filter(fits)} />
       </div>
       <p className="quiet">
-        These are among the latest 200. <code>leasehold admin events</code> lists all that the store keeps.
+        This page covers the latest 200 events. Run <code>leasehold admin events</code> to list all stored events.
       </p>
     </>
   );

@@ -1,7 +1,7 @@
 // Calls to the `leasehold console` process that serves this page.
 import { useCallback, useEffect, useState } from "react";
 
-/** Moves the key out of the address, where it could be seen or passed on, to where this port's other tabs find it. */
+/** Moves the access key from the URL, where it could leak, to local storage, where other tabs can use it. */
 export function takeKey(): boolean {
   const key = location.hash.match(/^#key=(\w+)/)?.[1];
   if (!key) return false;
@@ -10,9 +10,9 @@ export function takeKey(): boolean {
   return true;
 }
 
-/** Read once: a later console on this port may be of another cluster, and this tab must not go on there. */
+/** Read once, so that this tab cannot switch to another cluster if a new console reuses the port. */
 let key: string | null | undefined;
-/** After a failed connection somebody else may have the port, and must not be sent the key. */
+/** After a connection failure, another process may own the port and must not receive the key. */
 let isLost = false;
 
 export function tryAgain() {
@@ -20,7 +20,7 @@ export function tryAgain() {
 }
 
 export async function post(name: string, request: object, signal?: AbortSignal): Promise<Response> {
-  const lost = new Error("`leasehold console` does not answer. If it has ended, start it again, and open its new link");
+  const lost = new Error("cannot reach `leasehold console`. If it has exited, restart it and open the new link.");
   if (isLost) throw lost;
   key ??= localStorage.getItem("key");
   const response = await fetch(`api/${name}`, {
@@ -48,7 +48,7 @@ export interface Asked<T> {
   again: () => void;
 }
 
-/** The answer to a call, asked again after each `pauseMs`. An error leaves the last answer to the same request there. */
+/** Makes a request and repeats it every `pauseMs`. On error, keeps the last response to the same request. */
 export function useCall<T>(name: string, request: object, pauseMs?: number): Asked<T> {
   const asked = JSON.stringify(request);
   const [got, setGot] = useState<{ asked: string; answer?: T; error?: string }>();

@@ -107,7 +107,7 @@ export function usePolledCluster() {
         const since = { point: points.at(-1)?.number ?? 0 };
         const cluster = await call<Cluster>("overview", since, AbortSignal.timeout(PATIENCE_MS));
         points = [...points, ...cluster.points].slice(-POINTS_MAX);
-        if (cluster.age_ms > OLD_MS) cluster.problem ??= "the store is slow to answer";
+        if (cluster.age_ms > OLD_MS) cluster.problem ??= "the store is responding slowly";
         setState({ cluster: { ...cluster, points } });
       } catch (failure) {
         const error = messageOf(failure);

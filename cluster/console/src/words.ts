@@ -1,4 +1,4 @@
-// Numbers and times as people read them.
+// Formats numbers, times and states for display.
 
 const grouped = new Intl.NumberFormat("en");
 
@@ -36,7 +36,7 @@ export function micros(us: number): string {
   return us < 1000 ? `${us} µs` : us < 1e6 ? `${us / 1000} ms` : `${us / 1e6} s`;
 }
 
-export const wait = (us: number) => (us > WAIT_MAX_US ? `over ${micros(WAIT_MAX_US)}` : `≤ ${micros(us)}`);
+export const wait = (us: number) => (us > WAIT_MAX_US ? `> ${micros(WAIT_MAX_US)}` : `≤ ${micros(us)}`);
 
 // Swedish has the order of ISO 8601, with a space for the T.
 const local = new Intl.DateTimeFormat("sv", { dateStyle: "short", timeStyle: "medium" });
@@ -45,5 +45,18 @@ const local = new Intl.DateTimeFormat("sv", { dateStyle: "short", timeStyle: "me
 export const moment = (iso: string | null) => (iso ? local.format(new Date(iso)) : "");
 
 export const colons = (hex: string) => hex.replace(/(..)(?=.)/g, "$1:");
+
+// Keep consistent with `state_label` in cluster/src/admin/table.rs.
+const STATE_LABELS = new Map([
+  ["live", "up"],
+  ["not heard", "down"],
+  ["not serving, or not heard", "down or not serving"],
+  ["draining, and not heard", "down (draining)"],
+  ["waiting for a network", "waiting for configuration"],
+  ["proven gone", "terminated"],
+]);
+
+/** The label for a frontend's `state`, whose JSON values are stable. */
+export const stateLabel = (state: string) => STATE_LABELS.get(state) ?? state;
 
 export const sentence = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);

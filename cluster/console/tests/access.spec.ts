@@ -4,7 +4,7 @@ import { createServer, type OutgoingHttpHeaders, request } from "node:http";
 import { type AddressInfo, connect } from "node:net";
 import { join } from "node:path";
 import { expect } from "@playwright/test";
-import { box, go, test } from "./fixtures";
+import { box, go, stateOf, test } from "./fixtures";
 import { NETWORK } from "./site";
 
 const DRAIN = JSON.stringify({ act: "drain", frontend: "fe-b", on: true });
@@ -82,7 +82,7 @@ test("the certificate's role decides what can be done", async ({ page, site }) =
   await page.getByRole("textbox").press("Control+a");
   await page.keyboard.insertText(NETWORK.replace("::53", "::57"));
   await page.getByRole("button", { name: "Review" }).click();
-  await expect(page.getByRole("region", { name: "What it would do" })).toContainText(/::57.*Only an admin/);
+  await expect(page.getByRole("region", { name: "Changes" })).toContainText(/::57.*Only an admin/);
   await expect(page.getByRole("button", { name: /^Apply/ })).toBeHidden();
   await site.kill("operator");
 });
@@ -94,17 +94,17 @@ test("the browser gets the link by a private file, and the key ends with the com
   const file = readFileSync(told, "utf8");
   expect(statSync(file).mode & 0o777).toBe(0o600);
   await page.goto(`file://${file}`);
-  await expect(box(page, "fe-a")).toContainText("live");
+  await expect(stateOf(page, "fe-a")).toHaveText("up");
   expect(await site.kill("opening", "SIGINT")).toBe(0);
   expect(existsSync(file)).toBe(false);
-  await expect(page.getByRole("alert")).toContainText("leasehold console does not answer");
-  await expect(box(page, "fe-a")).toContainText("not known");
+  await expect(page.getByRole("alert")).toContainText("Cannot reach leasehold console");
+  await expect(box(page, "fe-a")).toContainText("unknown");
   const next = await site.console("opening", ["-c", "admin.toml", "--no-browser", "--port", new URL(link).port]);
   await (await page.context().newPage()).goto(next);
   await page.getByRole("button", { name: "Try again" }).click();
   await expect(page.getByRole("alert")).toContainText("Open the link");
   await page.goto(next);
-  await expect(box(page, "fe-a")).toContainText("live");
+  await expect(stateOf(page, "fe-a")).toHaveText("up");
   await site.kill("opening");
 });
 

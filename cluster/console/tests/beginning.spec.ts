@@ -7,12 +7,12 @@ test("a new site gets its first network from the editor, and a pool under auto h
   try {
     await site.begin();
     await page.goto(await site.console("console", ["-c", "admin.toml", "--no-browser"]));
-    await expect(box(page, "fe-a")).toContainText("waiting for a network");
-    await expect(box(page, "fe-b")).toContainText("waiting for a network");
-    await go(page, "Write or open one.");
+    await expect(box(page, "fe-a")).toContainText("waiting for configuration");
+    await expect(box(page, "fe-b")).toContainText("waiting for configuration");
+    await go(page, "Configure the network.");
     await page.getByRole("button", { name: "Review" }).click();
     await page.getByRole("button", { name: "Apply to site-a" }).click();
-    await expect(page.getByText("Network version 1 is in force")).toBeVisible();
+    await expect(page.getByText("Network version 1 is active")).toBeVisible();
     await go(page, "Overview");
     for (const name of ["auto-0", "auto-1"]) await expect(box(page, name)).toContainText("NORMAL");
     await site.run(...site.load("2001:db8:1::1"), "--clients", "20");
@@ -20,7 +20,7 @@ test("a new site gets its first network from the editor, and a pool under auto h
     await site.kill("fe-a", "SIGTERM");
     await expect(box(page, "fe-a")).toContainText("stopped");
     await page.getByRole("button", { name: "Drain: fe-b" }).click();
-    await expect(page.getByRole("dialog")).toContainText("No partner serves auto-0");
+    await expect(page.getByRole("dialog")).toContainText("No partner is available for auto-0");
   } finally {
     await site.end();
   }

@@ -1,10 +1,10 @@
 import { expect } from "@playwright/test";
-import { act, expectUsable, picture, search, test } from "./fixtures";
+import { act, expectUsable, search, test } from "./fixtures";
 import { bind, duidOf, solicit, subscriber } from "./subscriber";
 
 const colons = (hex: string) => hex.replace(/(..)(?=.)/g, "$1:");
 
-test("a client is found by anything known of it", async ({ page, site }) => {
+test("a client can be found by any of its identifiers", async ({ page, site }) => {
   const [who, neighbour] = [subscriber(17), subscriber(170)];
   const [[address, prefix]] = await Promise.all([bind(site, who), bind(site, neighbour)]);
   for (const [text, by] of [
@@ -12,9 +12,9 @@ test("a client is found by anything known of it", async ({ page, site }) => {
     [prefix.replace("::/56", "::7"), "address"],
     [`duid=[${colons(duidOf(who))}]`, "DUID"],
     ["0200.5e10.0011", "hardware address"],
-    ["10:00:11", "hardware address, in part"],
+    ["10:00:11", "hardware address (partial)"],
     ["fe80::1:11%eth0", "link-local address"],
-    ["Router-17.example.org", "name"],
+    ["Router-17.example.org", "DNS name"],
     ["ge-0/0/17", "Interface-Id"],
     ["olt-3:17", "Remote-Id"],
     ["contract-17", "Subscriber-Id"],
@@ -22,14 +22,14 @@ test("a client is found by anything known of it", async ({ page, site }) => {
     await search(page, text);
     await expect(page.getByRole("row").nth(1), text).toContainText(`${colons(duidOf(who))}${by}2001:db8:`);
   }
-  await expect(page.getByRole("row").nth(2)).toContainText(`${colons(duidOf(neighbour))}Subscriber-Id, in part`);
+  await expect(page.getByRole("row").nth(2)).toContainText(`${colons(duidOf(neighbour))}Subscriber-Id (partial)`);
   await site.admin("hosts", "add", "till-4", "--duid", "00030001020000000004", "--address", "2001:db8:1::4");
   for (const text of ["till", "2001:db8:1::4"]) {
     await search(page, text);
-    await expect(page.getByRole("region", { name: "hosts" })).toContainText("till-42001:db8:1::4");
+    await expect(page.getByRole("region", { name: "host reservations" })).toContainText("till-42001:db8:1::4");
   }
   await search(page, "2001:db8:1::1");
-  await expect(page.getByText("50 clients and 0 hosts found")).toContainText("There are more");
+  await expect(page.getByText("50 clients and 0 host reservations found")).toContainText("Some results are not shown");
   await expectUsable(page);
 });
 
@@ -40,27 +40,26 @@ test("a client's page has its leases, its history and a live trace, and acts on 
   await page.getByRole("link", { name: colons(duidOf(who)) }).click();
   const lease = page.getByRole("region", { name: `Lease ${address}` });
   await expect(lease).toContainText("Hardware address02:00:5e:10:00:2a");
-  await expect(page.getByRole("region", { name: "holdings" })).toContainText(prefix);
-  await page.getByRole("button", { name: "Start the trace" }).click();
+  await expect(page.getByRole("region", { name: "assignments" })).toContainText(prefix);
+  await page.getByRole("button", { name: "Start trace" }).click();
   const trace = page.getByRole("log");
-  for (const frontend of ["fe-a", "fe-b"]) await expect(trace).toContainText(`${frontend} follows`);
+  for (const frontend of ["fe-a", "fe-b"]) await expect(trace).toContainText(`${frontend} is tracing`);
   await solicit(site, who);
   await expect(trace).toContainText("answered with reply");
   await expect(trace).toContainText(address);
   await expectUsable(page);
-  await picture(page, "client");
 
-  await act(page, "Ask to renew", colons(duidOf(who)));
+  await act(page, "Force renewal", colons(duidOf(who)));
   expect(await site.admin("audit", "--filter", "call~Reconfigure")).toHaveLength(1);
   await page.getByRole("button", { name: `Quarantine: ${address}` }).click();
-  await page.getByLabel("For how long").fill("a while");
+  await page.getByLabel("Duration").fill("a while");
   await page.keyboard.press("Enter");
   await expect(page.getByRole("dialog").getByRole("alert")).toBeVisible();
-  await page.getByLabel("For how long").fill("ever");
+  await page.getByLabel("Duration").fill("ever");
   await page.keyboard.press("Enter");
-  await expect(lease).toContainText("until an operator ends it");
+  await expect(lease).toContainText("Quarantineindefinite");
   await act(page, "End quarantine", address);
-  await expect(lease).not.toContainText("until an operator ends it");
+  await expect(lease).not.toContainText("Quarantineindefinite");
   await act(page, "End lease", prefix);
   expect((await site.admin("lease", prefix)).state).not.toBe("ACTIVE");
 });
@@ -68,8 +67,8 @@ test("a client's page has its leases, its history and a live trace, and acts on 
 test("a client that gets no lease can be traced", async ({ page, site }) => {
   const who = subscriber(99);
   await search(page, colons(who.mac));
-  await page.getByRole("button", { name: "Start the trace" }).click();
-  await expect(page.getByRole("log")).toContainText("fe-a follows");
+  await page.getByRole("button", { name: "Start trace" }).click();
+  await expect(page.getByRole("log")).toContainText("fe-a is tracing");
   await solicit(site, who, "20010db8009900000000000000000001");
   await expect(page.getByRole("log")).toContainText("link 2001:db8:99::1");
 });
@@ -81,7 +80,7 @@ test("text of clients and operators stays text", async ({ page, site }) => {
   await search(page, markup);
   await page.getByRole("link", { name: colons(duidOf(who)) }).click();
   for (const text of [markup, who.remoteId, "0x61e280ae62"]) {
-    await expect(page.getByRole("region", { name: "holdings" })).toContainText(text);
+    await expect(page.getByRole("region", { name: "assignments" })).toContainText(text);
   }
   await expect(page.locator("main img, main script")).toHaveCount(0);
   await site.admin("network", "apply", "network.toml", "--note", `${markup}\u202e`);

@@ -1,15 +1,15 @@
 import { expect } from "@playwright/test";
-import { act, box, expectUsable, go, picture, test } from "./fixtures";
+import { act, box, expectUsable, go, picture, stateOf, test } from "./fixtures";
 import { STORES } from "./site";
 
-test("a pool that is nearly full says so, and opens down to its ranges", async ({ page, site }) => {
+test("a nearly full pool is flagged and expands to show its ranges", async ({ page, site }) => {
   const reserved = ["f0", "f1", "f2", "f3", "f4", "f5"].flatMap((end) => ["--address", `2001:db8:2::1${end}`]);
   await site.admin("hosts", "add", "lobby", "--duid", "00030001020000000005", ...reserved);
   await site.run(...site.load("2001:db8:2::1"), "--clients", "240", "--rate", "200/s", "--seed", "2");
   const bar = page.getByRole("link", { name: /^guest-addresses/ });
-  await expect(bar).toContainText("nearly full96 %, 246 of 256");
+  await expect(bar).toContainText("nearly full96%, 246 of 256");
   await bar.click();
-  const ranges = page.getByRole("region", { name: "ranges of guest-addresses" });
+  const ranges = page.getByRole("region", { name: "ranges in guest-addresses" });
   const listed = await site.admin("ranges", "--pool", "guest-addresses");
   const first = ranges.getByRole("row").nth(1);
   await expect(first).toContainText(`${listed[0].first} – ${listed[0].last}`);
@@ -21,17 +21,18 @@ test("a pool that is nearly full says so, and opens down to its ranges", async (
   await page.getByLabel("Pool or link").fill("");
   await expect(page.locator("summary")).toHaveCount(3);
   await expectUsable(page);
-  await picture(page, "pool");
 });
 
-test("the overview shows who answers where, with rates and waits as curves", async ({ page, site }) => {
+test("the overview shows each frontend's role and charts traffic and latency", async ({ page, site }) => {
   await expect(box(page, (await site.admin("status")).leader)).toContainText("leader");
-  await expect(box(page, "homes")).toContainText("NORMALfe-a answers allfe-b stands byon access");
-  await expect(box(page, "visitors")).toContainText("fe-b answers halffe-a answers halfon guests");
+  await expect(box(page, "homes")).toContainText("NORMALfe-a serving all clientsfe-b on standbyLinks: access");
+  await expect(box(page, "visitors")).toContainText(
+    "fe-b serving half of the clientsfe-a serving half of the clientsLinks: guests",
+  );
   await expect(page.locator("path.answers")).toHaveCount(3);
-  await expect(box(page, "fe-a")).toContainText(/\d\d answers a second, 99 % in ≤/);
-  const curve = page.getByRole("img", { name: /^Answers a second. fe-a: at most \d\d/ });
-  await expect(page.getByRole("img", { name: /half: at most \d.*99 %: at most \d/ })).toBeVisible();
+  await expect(box(page, "fe-a")).toContainText(/\d\d replies\/s, p99 ≤/);
+  const curve = page.getByRole("img", { name: /^Replies\/s. fe-a: max \d\d/ });
+  await expect(page.getByRole("img", { name: /p50: max \d.*p99: max \d/ })).toBeVisible();
   const hasLine = (canvas: HTMLCanvasElement) => {
     const { data } = canvas.getContext("2d")?.getImageData(0, 0, canvas.width, canvas.height) ?? { data: [] };
     return Array.from(data).some((red, at) => at % 4 === 0 && red === 0x1d && data[at + 2] === 0xc2);
@@ -45,14 +46,14 @@ test("the overview shows who answers where, with rates and waits as curves", asy
 
 test("a click drains a frontend or moves the leadership, and the audit has it", async ({ page, site }) => {
   await page.getByRole("button", { name: "Drain: fe-a" }).click();
-  await expect(page.getByRole("dialog")).toContainText("The cluster is site-a");
+  await expect(page.getByRole("dialog")).toContainText("Cluster: site-a");
   await expectUsable(page);
   await page.getByRole("button", { name: "Cancel" }).click();
   expect(await site.admin("audit", "--filter", "call~DrainFrontend", "--filter", "role=admin")).toEqual([]);
   await act(page, "Drain", "fe-a");
-  await expect(box(page, "homes")).toContainText("fe-a is drainedfe-b answers all");
-  await act(page, "Let serve", "fe-a");
-  await expect(box(page, "homes")).toContainText("NORMALfe-a answers all");
+  await expect(box(page, "homes")).toContainText("fe-a drainedfe-b serving all clients");
+  await act(page, "Undrain", "fe-a");
+  await expect(box(page, "homes")).toContainText("NORMALfe-a serving all clients");
   const drained = { role: "admin", subject: expect.stringContaining("fe-a") };
   expect(await site.admin("audit", "--filter", "call~DrainFrontend", "--filter", "role=admin")).toMatchObject([
     drained,
@@ -69,31 +70,29 @@ test("a failover shows without a reload: a frontend and the store's leader are k
   await expect(box(page, "homes")).toContainText("NORMAL");
   const { leader } = await site.admin("status");
   await Promise.all([site.kill("fe-a"), site.kill(leader)]);
-  await expect(box(page, "homes")).toContainText("COMMUNICATIONS-INTERRUPTEDfe-a is not heardfe-b answers all");
-  await expect(box(page, leader)).toContainText("not heard");
-  await expect(box(page, "fe-b")).toContainText(/\d\d answers a second/);
+  await expect(box(page, "homes")).toContainText("COMMUNICATIONS-INTERRUPTEDfe-a downfe-b serving all clients");
+  await expect(box(page, leader)).toContainText("unreachable");
+  await expect(box(page, "fe-b")).toContainText(/\d\d replies\/s/);
   await expect(page.getByRole("log")).toContainText("alarm homes COMMUNICATIONS-INTERRUPTED");
   await expectUsable(page);
-  if (process.env.PICTURES) await page.waitForTimeout(15_000);
-  await picture(page, "failover");
   await go(page, "Events");
   await page.getByLabel("Filter").fill("homes");
   await site.mend();
   await expect(page.getByRole("log").getByRole("listitem").first()).toContainText("homes NORMAL");
-  await page.getByLabel("Only alarms").check();
+  await page.getByLabel("Alarms only").check();
   await expect(page.getByRole("log")).not.toContainText("NORMAL");
   await expectUsable(page);
 });
 
-test("without a majority the page says what it cannot know, and recovers", async ({ page, site }) => {
+test("states are shown as unknown until quorum is restored", async ({ page, site }) => {
   const { leader } = await site.admin("status");
   const other = STORES.find((node) => node !== leader) as string;
   await Promise.all([site.kill(leader), site.kill(other)]);
-  await expect(page.getByRole("alert")).toContainText("The store's leader does not answer");
-  await expect(box(page, "fe-a")).toContainText("not known");
-  await expect(box(page, other)).toContainText("not heard");
+  await expect(page.getByRole("alert")).toContainText("The store leader is unreachable");
+  await expect(box(page, "fe-a")).toContainText("unknown");
+  await expect(box(page, other)).toContainText("unreachable");
   await expectUsable(page);
   await site.mend();
   await expect(page.getByRole("alert")).toBeHidden();
-  await expect(box(page, "fe-a")).toContainText("live");
+  await expect(stateOf(page, "fe-a")).toHaveText("up");
 });

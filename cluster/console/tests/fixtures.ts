@@ -38,9 +38,11 @@ export const test = base.extend<object, { site: Site; link: string }>({
 
 export const go = (page: Page, name: string) => page.getByRole("link", { name, exact: true }).click();
 
-/** A store node, frontend or relationship of the picture. */
+/** A store node, frontend or relationship in the topology diagram. */
 export const box = (page: Page, name: string) =>
   page.getByRole("listitem").filter({ has: page.getByRole("heading", { name, exact: true }) });
+
+export const stateOf = (page: Page, name: string) => box(page, name).locator(".tag");
 
 export async function search(page: Page, text: string) {
   await page.getByRole("searchbox", { name: "Find a client" }).fill(text);
@@ -48,7 +50,7 @@ export async function search(page: Page, text: string) {
   await expect(page.getByText(`found for ${text}.`)).toBeVisible();
 }
 
-/** Presses a button that asks, and agrees. */
+/** Clicks an action button and confirms the dialog. */
 export async function act(page: Page, verb: string, subject: string) {
   await page.getByRole("button", { name: `${verb}: ${subject}` }).click();
   await page.getByRole("dialog").getByRole("button", { name: verb }).click();
@@ -56,7 +58,7 @@ export async function act(page: Page, verb: string, subject: string) {
   await page.getByRole("button", { name: "Dismiss" }).click();
 }
 
-/** Holds what the page shows now against WCAG's rules in both themes, and against a phone's width. */
+/** Checks the page against WCAG in both themes, and checks that it fits a phone screen. */
 export async function expectUsable(page: Page) {
   await page.evaluate(`void (window.axe || (() => { ${axe.source} })())`);
   for (const [colorScheme, width] of [
@@ -71,7 +73,7 @@ export async function expectUsable(page: Page) {
   }
 }
 
-/** Saves a picture for the docs, if PICTURES names a folder. */
+/** Saves a screenshot for the manual if PICTURES is set to a directory. */
 export async function picture(page: Page, name: string) {
   if (process.env.PICTURES)
     await page.screenshot({ path: join(process.env.PICTURES, `console-${name}.png`), fullPage: true });

@@ -1,13 +1,13 @@
 import { readFileSync } from "node:fs";
 import { expect, type Page } from "@playwright/test";
-import { expectUsable, go, picture, test } from "./fixtures";
+import { expectUsable, go, test } from "./fixtures";
 import { NETWORK } from "./site";
 
 const editor = (page: Page) => page.getByRole("textbox", { name: "Network file" });
 const press = (page: Page, name: string) => page.getByRole("button", { name, exact: true }).click();
 
 async function open(page: Page, buffer: Buffer) {
-  const [chooser] = await Promise.all([page.waitForEvent("filechooser"), press(page, "Open a file")]);
+  const [chooser] = await Promise.all([page.waitForEvent("filechooser"), press(page, "Open file")]);
   await chooser.setFiles({ name: "site.toml", mimeType: "text/plain", buffer });
 }
 
@@ -23,12 +23,11 @@ test.beforeEach(async ({ page }) => {
 
 test.afterEach(({ site }) => site.mend());
 
-test("an error stands at its line, and what is mended can be reviewed and applied", async ({ page, site }) => {
+test("errors are shown inline, and the corrected file can be reviewed and applied", async ({ page, site }) => {
   await type(page, NETWORK.replace("::53", "::54").replace("rapid_commit", "rapid_comit"));
   await expect(page.locator(".cm-line", { hasText: "rapid_comit" })).toHaveAttribute("data-message", /`rapid_commit`/);
   await expectUsable(page);
-  await press(page, "Error in line 7");
-  await picture(page, "network");
+  await press(page, "Error on line 7");
   await page.keyboard.press("Shift+End");
   await page.keyboard.type("rapid_commit = true");
   await expect(page.getByText("0 errors")).toBeVisible();
@@ -36,11 +35,11 @@ test("an error stands at its line, and what is mended can be reviewed and applie
   await go(page, "Network");
   const before = (await site.admin("status")).network_version;
   await press(page, "Review");
-  await expect(page.getByRole("region", { name: "What it would do" })).toContainText(/::54 added.*No client loses/);
+  await expect(page.getByRole("region", { name: "Changes" })).toContainText(/::54 added.*No client will lose/);
   expect((await site.admin("status")).network_version).toBe(before);
-  await page.getByLabel("Why").fill("a new resolver");
+  await page.getByLabel("Change note").fill("a new resolver");
   await press(page, "Apply to site-a");
-  await expect(page.getByText(`Network version ${before + 1} is in force`)).toBeVisible();
+  await expect(page.getByText(`Network version ${before + 1} is active`)).toBeVisible();
   expect(JSON.stringify(await site.admin("network", "show"))).toContain("2001:db8::54");
   await expect(page.getByRole("row").nth(1)).toContainText("admina new resolver");
 
@@ -48,65 +47,65 @@ test("an error stands at its line, and what is mended can be reviewed and applie
   await expect(editor(page)).toContainText("2001:db8::53");
   await press(page, "Review");
   await press(page, "Apply to site-a");
-  await expect(page.getByText(`Network version ${before + 2} is in force`)).toBeVisible();
+  await expect(page.getByText(`Network version ${before + 2} is active`)).toBeVisible();
   expect(JSON.stringify(await site.admin("network", "show"))).toContain("2001:db8::53");
 });
 
-test("an edit that clients would notice says so, and needs a tick", async ({ page, site }) => {
+test("an edit that affects clients requires confirmation", async ({ page, site }) => {
   await expect.poll(async () => (await site.admin("status")).leases.ACTIVE).toBeGreaterThan(0);
   const before = (await site.admin("status")).network_version;
   await type(page, NETWORK.replace("1::1:0/112", "1::2:0/112"));
   await press(page, "Review");
-  await expect(page.getByRole("list", { name: "What clients will notice" })).toContainText(/access-addresses.*run out/);
+  await expect(page.getByRole("list", { name: "Impact on clients" })).toContainText(/access-addresses.*will expire/);
   await expectUsable(page);
   await press(page, "Apply to site-a");
-  await expect(page.getByLabel("I know that clients will notice")).toBeFocused();
+  await expect(page.getByLabel("I understand that this change affects clients")).toBeFocused();
   await type(page, NETWORK);
   await expect(page.getByRole("button", { name: "Apply to site-a" })).toBeHidden();
   expect((await site.admin("status")).network_version).toBe(before);
 });
 
-test("what has become harmful since its review is not applied until the operator agrees", async ({ page, site }) => {
+test("an edit that starts to affect clients after its review must be reviewed again", async ({ page, site }) => {
   const lab = `[[link]]\nname = "lab"\nprefixes = ["2001:db8:3::/64"]\n[[pool]]\nname = "lab"\nlink = "lab"\naddresses = "2001:db8:3::/64"`;
   const withLab = `${NETWORK.replace(`["guest-addresses"`, `["lab", "guest-addresses"`)}${lab}`;
   const { version } = await site.admin("network", "apply", site.write("lab.toml", withLab));
   await expect(page.getByText(`Version ${version}.`)).toBeVisible();
   await type(page, NETWORK);
   await press(page, "Review");
-  await expect(page.getByText("No client loses")).toBeVisible();
+  await expect(page.getByText("No client will lose")).toBeVisible();
   await site.run(...site.load("2001:db8:3::1"), "--clients", "3");
   await expect.poll(() => site.admin("leases", "--pool", "lab")).toHaveLength(3);
   await press(page, "Apply to site-a");
   await expect(page.getByRole("alert")).toContainText("Nothing was changed");
   await press(page, "Review");
-  await page.getByLabel("I know that clients will notice").check();
+  await page.getByLabel("I understand that this change affects clients").check();
   await press(page, "Apply to site-a");
-  await expect(page.getByText(`Network version ${version + 1} is in force`)).toBeVisible();
+  await expect(page.getByText(`Network version ${version + 1} is active`)).toBeVisible();
 });
 
-test("an edit does not undo what somebody else has applied meanwhile", async ({ page, site }) => {
+test("an edit does not overwrite a concurrent change", async ({ page, site }) => {
   await type(page, NETWORK.replace("::53", "::55"));
   await press(page, "Review");
-  await expect(page.getByLabel("Why")).toBeVisible();
+  await expect(page.getByLabel("Change note")).toBeVisible();
   const { version } = await site.admin("network", "apply", site.write("other.toml", NETWORK.replace("::53", "::56")));
   await press(page, "Apply to site-a");
-  await expect(page.getByRole("region", { name: "What it would do" }).getByRole("alert")).toContainText("Refused");
-  await expect(page.getByText(`admin has applied version ${version} since you began`)).toBeVisible();
-  await press(page, "Keep my text");
+  await expect(page.getByRole("region", { name: "Changes" }).getByRole("alert")).toContainText("Refused");
+  await expect(page.getByText(`admin applied version ${version} while you were editing`)).toBeVisible();
+  await press(page, "Keep my draft");
   await press(page, "Review");
-  await expect(page.getByRole("region", { name: "What it would do" })).toContainText(/::55 added.*::56 taken out/);
+  await expect(page.getByRole("region", { name: "Changes" })).toContainText(/::55 added.*::56 removed/);
 });
 
 test("a file opens as Windows saves it, and is saved with its comments", async ({ page }) => {
   const text = `# Büro\n${NETWORK}`;
   await open(page, Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le"));
   await expect(editor(page)).toContainText("# Büro");
-  const [download] = await Promise.all([page.waitForEvent("download"), press(page, "Save as a file")]);
+  const [download] = await Promise.all([page.waitForEvent("download"), press(page, "Save to file")]);
   expect(readFileSync(await download.path(), "utf8")).toBe(text);
   page.once("dialog", (question) => question.dismiss());
-  await press(page, "Load what is in force");
+  await press(page, "Load active version");
   page.once("dialog", (question) => question.accept());
   await open(page, Buffer.from(NETWORK.replace("guests", "gäste"), "latin1"));
-  await expect(page.getByRole("alert")).toContainText("site.toml: line 11 is not UTF-8");
+  await expect(page.getByRole("alert")).toContainText("site.toml: line 11: invalid UTF-8");
   await expect(editor(page)).toContainText("# Büro");
 });

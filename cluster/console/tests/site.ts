@@ -130,7 +130,7 @@ export class Site {
     }
   }
 
-  /** Starts the nodes that do not run, puts NETWORK in force, and waits until all serve. */
+  /** Starts any stopped nodes, applies NETWORK and waits until the cluster is healthy. */
   async mend() {
     this.startNodes();
     this.dns ??= startDns();

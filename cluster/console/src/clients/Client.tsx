@@ -36,9 +36,9 @@ export function Client({ duid }: { duid: string }) {
         </h1>
         {answer?.leases.some(({ record }) => record.reconfigure && record.state === "ACTIVE") && (
           <ActButton
-            verb="Ask to renew"
+            verb="Force renewal"
             subject={shown}
-            effect="Its frontend sends it a Reconfigure, and it renews at once."
+            effect="Sends the client a Reconfigure message so that it renews immediately."
             request={{ act: "renew", duid }}
           />
         )}
@@ -47,7 +47,7 @@ export function Client({ duid }: { duid: string }) {
       {answer && (
         <>
           <h2>Leases</h2>
-          {answer.leases.length === 0 && <p className="quiet">The store has no lease of this client.</p>}
+          {answer.leases.length === 0 && <p className="quiet">No leases found for this client.</p>}
           <div className="halves">
             {answer.leases.map((lease) => (
               <LeaseCard key={lease.record.lease} lease={lease} onChange={again} />
@@ -55,14 +55,14 @@ export function Client({ duid }: { duid: string }) {
           </div>
           {answer.registrations.length > 0 && (
             <section className="card" aria-labelledby="registered">
-              <h2 id="registered">Addresses that it chose itself</h2>
+              <h2 id="registered">Self-assigned addresses</h2>
               <Table
                 what="registrations"
                 head={["Address", "Link", "Valid for"]}
                 rows={answer.registrations.map(({ address, link, valid_for_ms }) => [
                   address,
                   link,
-                  valid_for_ms > CENTURY_MS ? "ever" : span(valid_for_ms),
+                  valid_for_ms > CENTURY_MS ? "unlimited" : span(valid_for_ms),
                 ])}
               />
             </section>
@@ -79,7 +79,7 @@ function HistoryCard({ history: { problem, holdings, more, begins, gaps = [] } }
   const row = ({ from, until, end, holder }: History["holdings"][number]) => [
     <code key="lease">{holder.lease}</code>,
     moment(from),
-    moment(until) || "for ever",
+    moment(until) || "no expiry",
     end,
     holder.link,
     Object.entries(portOf(holder))
@@ -88,15 +88,19 @@ function HistoryCard({ history: { problem, holdings, more, begins, gaps = [] } }
   ];
   return (
     <section className="card" aria-labelledby="history">
-      <h2 id="history">History</h2>
+      <h2 id="history">Lease history</h2>
       {holdings.length > 0 && (
-        <Table what="holdings" head={["Lease", "From", "Until", "End", "Link", "Port"]} rows={holdings.map(row)} />
+        <Table
+          what="assignments"
+          head={["Lease", "From", "Until", "Status", "Link", "Relay port"]}
+          rows={holdings.map(row)}
+        />
       )}
       <p className="quiet">
         {problem && <Said>{sentence(problem)}</Said>}
-        {begins && `The history begins at ${moment(begins)}.`}
-        {gaps.map(([from, until]) => ` It may lack what happened from ${moment(from)} to ${moment(until)}.`)}
-        {more && <Said>{" The latest are left out: `leasehold admin history --from` shows them."}</Said>}
+        {begins && `The lease history starts at ${moment(begins)}.`}
+        {gaps.map(([from, until]) => ` Records may be missing from ${moment(from)} to ${moment(until)}.`)}
+        {more && <Said>{" The newest records are omitted; use `leasehold admin history --from` to list them."}</Said>}
       </p>
     </section>
   );

@@ -55,24 +55,24 @@ export function LeaseCard({ lease: { record, path }, onChange }: { lease: Lease;
           <code>{lease}</code>
         </h3>
         <span className={`tag ${state === "ACTIVE" ? "good" : in_quarantine ? "warn" : ""}`}>
-          {in_quarantine ? "in quarantine" : state.toLowerCase()}
+          {in_quarantine ? "quarantined" : state.toLowerCase()}
         </span>
       </div>
       <Facts
         facts={{
           Valid:
             state === "ACTIVE" &&
-            (left === null ? "for ever" : left > 0 ? `for ${span(left)}` : `until ${span(left)} ago`),
-          Quarantine: in_quarantine && (barred === null ? "until an operator ends it" : `for ${span(barred)}`),
-          "Last heard": `${span(record.cluster_time_ms - record.client_last_contact_ms)} ago`,
-          "Changed by": record.frontend ?? "the store",
+            (left === null ? "indefinitely" : left > 0 ? `for ${span(left)}` : `until ${span(left)} ago`),
+          Quarantine: in_quarantine && (barred === null ? "indefinite" : `ends in ${span(barred)}`),
+          "Last seen": `${span(record.cluster_time_ms - record.client_last_contact_ms)} ago`,
+          "Updated by": record.frontend ?? "store",
           Link: record.link,
           Pool: record.pool && <a href={href("pools", writtenName(record.pool))}>{record.pool}</a>,
-          Host: record.host,
-          Name: record.fqdn,
+          "Host reservation": record.host,
+          "DNS name": record.fqdn,
           IA: `IA_${record.ia.toUpperCase()} ${record.iaid}`,
           "Hardware address": path.link_layer && colons(path.link_layer),
-          "Own address": path.peer_address,
+          "Source address": path.peer_address,
           Relay: path.relay,
           ...portOf(path),
         }}
@@ -82,24 +82,24 @@ export function LeaseCard({ lease: { record, path }, onChange }: { lease: Lease;
           {state === "ACTIVE" && (
             <ActButton
               verb="End lease"
-              effect="The client gets another one at its next Renew. Others get this one only after the client's lifetime."
+              effect="The client will get a different lease when it next renews. The address or prefix is not reassigned until its valid lifetime has ended."
               {...act("end")}
             />
           )}
           {in_quarantine ? (
             <ActButton
               verb="End quarantine"
-              effect="Clients can get it again, as soon as all promises of it are over."
+              effect="The address or prefix becomes available once all earlier leases on it have expired."
               {...act("unquarantine")}
             />
           ) : (
             <ActButton
               verb="Quarantine"
-              effect="The lease ends, and nobody gets it for a while."
+              effect="Ends the lease and prevents the address or prefix from being assigned for the duration below."
               {...act("quarantine")}
             >
               <label>
-                For how long, as 7d or ever <input name="span" placeholder="as after a Decline" />
+                Duration (such as 7d, or “ever” for no limit) <input name="span" placeholder="Pool default" />
               </label>
             </ActButton>
           )}

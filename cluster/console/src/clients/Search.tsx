@@ -14,7 +14,15 @@ interface Findings {
   trace: Whom | null;
 }
 
-/** The event by which the box asks for the search that is shown already. */
+/** Labels for the values of `by` that are unclear on their own. */
+const MATCH_LABELS = new Map([
+  ["earlier address", "previous address"],
+  ["host", "host reservation"],
+  ["name", "DNS name"],
+  ["relay's options", "relay options"],
+]);
+
+/** Dispatched by the search box to repeat the current search. */
 const AGAIN = "search-again";
 
 export function SearchBox({ searched }: { searched: string }) {
@@ -63,9 +71,9 @@ export function Search({ text }: { text: string }) {
         <Results text={text} />
       ) : (
         <p className="card">
-          Type what you know of a client into the field above, which the key <kbd>/</kbd> reaches: an address that it
-          has or had, its DUID, hardware or link-local address, name or host, its relay's address, or its Interface-Id,
-          Remote-Id or Subscriber-Id. Three characters of a name, or three octets, are enough.
+          Press <kbd>/</kbd> to search for a client by current or previous address, DUID, hardware address, link-local
+          address, DNS name, host reservation, relay address, Interface-Id, Remote-Id or Subscriber-Id. Partial matches
+          require at least three characters or bytes.
         </p>
       )}
     </>
@@ -79,28 +87,28 @@ function Results({ text }: { text: string }) {
     return () => removeEventListener(AGAIN, again);
   }, [again]);
   const { clients = [], hosts = [], more, trace } = answer ?? {};
-  const outcome = `${counted(clients.length, "client")} and ${counted(hosts.length, "host")} found for`;
+  const outcome = `${counted(clients.length, "client")} and ${counted(hosts.length, "host reservation")} found for`;
   return (
     <>
       <Problem>{error ?? answer?.problem}</Problem>
       <p role="status">
-        {answer ? outcome : error ? "No answer for" : "Searching for"} <bdi className="typed">{text}</bdi>.
-        {more && " There are more, which are not shown."}
+        {answer ? outcome : error ? "Search failed for" : "Searching for"} <bdi className="typed">{text}</bdi>.
+        {more && " Some results are not shown; narrow the search."}
         {answer &&
           !trace &&
           clients.length === 0 &&
-          " The store knows the names of clients only on links with DNS updates."}
+          " Client names are searchable only on links with DNS updates enabled."}
       </p>
       {clients.length > 0 && (
         <div className="card">
           <Table
             what="clients"
-            head={["DUID", "Found by", "Lease", "State", "Link", "Name"]}
+            head={["DUID", "Matched by", "Lease", "State", "Link", "DNS name"]}
             rows={clients.map(({ duid, by, is_whole, lease, state, link, name }) => [
               <a key="duid" href={href("client", duid)}>
                 <code>{colons(duid)}</code>
               </a>,
-              is_whole ? by : `${by}, in part`,
+              `${MATCH_LABELS.get(by) ?? by}${is_whole ? "" : " (partial)"}`,
               <code key="lease">{lease}</code>,
               state.toLowerCase(),
               link,
@@ -112,8 +120,8 @@ function Results({ text }: { text: string }) {
       {hosts.length > 0 && (
         <div className="card">
           <Table
-            what="hosts"
-            head={["Host", "Reserved", "Settings"]}
+            what="host reservations"
+            head={["Host reservation", "Addresses and prefixes", "Settings"]}
             rows={hosts.map(({ name, reserved, settings }) => [name, reserved.join(", "), settings.join(", ")])}
           />
         </div>
@@ -121,7 +129,8 @@ function Results({ text }: { text: string }) {
       {trace && !clients.some((client) => client.is_whole) && (
         <>
           <p>
-            A client that never got a lease is on no record. A trace shows its messages, if they carry what you typed.
+            Clients that have never had a lease do not appear in search results. Start a trace to see incoming messages
+            that match your search.
           </p>
           <Trace whom={trace} />
         </>

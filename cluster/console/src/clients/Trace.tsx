@@ -18,7 +18,7 @@ const BLOCKS_MAX = 200;
 const SETTLED_MS = 4000;
 const BY = {
   duid: "DUID",
-  link_layer: "hardware address (told by a relay, or held in the DUID)",
+  link_layer: "hardware address (from a relay option or the DUID)",
   peer: "source address",
 };
 
@@ -51,12 +51,12 @@ export function Trace({ whom: { by, value }, onMessage }: { whom: Whom; onMessag
           tell();
         }, SETTLED_MS);
       }
-      throw new Error("its hour is over");
+      throw new Error("the one-hour limit was reached");
     };
     setError(undefined);
     follow().catch((failure) => {
       if (abort.signal.aborted) return;
-      setError(`the trace has ended: ${messageOf(failure)}`);
+      setError(`trace stopped: ${messageOf(failure)}`);
       setOn(false);
     });
     return () => abort.abort();
@@ -66,10 +66,10 @@ export function Trace({ whom: { by, value }, onMessage }: { whom: Whom; onMessag
       <div className="row spread">
         <h2 id="trace">Live trace</h2>
         <button type="button" className={isOn ? "" : "main"} onClick={() => setOn(!isOn)}>
-          {isOn ? "Stop the trace" : "Start the trace"}
+          {isOn ? "Stop trace" : "Start trace"}
         </button>
       </div>
-      <p className="quiet">{`Each message with this ${BY[by]}, and what a frontend decided. Newest first, times in UTC.`}</p>
+      <p className="quiet">{`Shows how the frontends handle each message with this ${BY[by]}, newest first. Times are in UTC.`}</p>
       <Problem>{error}</Problem>
       <div role="log" aria-label="Messages" className="trace">
         {blocks.map(({ number, is_message, text }) => (

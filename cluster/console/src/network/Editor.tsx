@@ -124,13 +124,13 @@ export function Editor({ draft: { text, loaded }, onChange }: { draft: Draft; on
       <Problem>{error}</Problem>
       <p role="status">
         {checked.problems && `${counted(errors, "error")}, ${counted(problems.length - errors, "warning")}`}
-        {more ? `, and ${more} more that are not shown` : ""}
+        {more ? ` (${more} more not shown)` : ""}
       </p>
       <ul className="findings" aria-label="Errors and warnings">
         {problems.map((finding) => (
           <li key={`${finding.line} ${wordsOf(finding)}`}>
             <button type="button" className="small" onClick={() => goTo(finding)}>
-              {`${finding.is_warning ? "Warning" : "Error"} in ${finding.line ? `line ${finding.line}` : "the file"}`}
+              {`${finding.is_warning ? "Warning" : "Error"} ${finding.line ? `on line ${finding.line}` : "in file"}`}
             </button>{" "}
             <Said>{wordsOf(finding)}</Said>
           </li>

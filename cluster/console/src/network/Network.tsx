@@ -15,7 +15,7 @@ interface Version {
   note: string | null;
 }
 
-const EXAMPLE = `# An example to begin with. docs/network-file.md has all keys.
+const EXAMPLE = `# Example network file. See docs/reference/network-file.md for all keys.
 [[link]]
 name = "lan"
 prefixes = ["2001:db8:1::/64"]
@@ -48,9 +48,9 @@ export function Network() {
   const [error, setError] = useState<string>();
   const [said, setSaid] = useState("");
   const file = useRef<HTMLInputElement>(null);
-  // The request has what makes it worth asking again.
+  // The arguments only serve to trigger a refetch when they change.
   const versions = useCall<Version[]>("versions", [status.network_version, !problem]).answer ?? [];
-  // Steps of `auto` raise the version in force too, and disturb no edit.
+  // `auto` also increments the active version, but its changes do not conflict with an edit.
   const newer = versions.find(({ version }) => draft && version > draft.base);
 
   const attempt = (work: () => Promise<void>) => {
@@ -58,7 +58,7 @@ export function Network() {
     setSaid("");
     work().catch((failure) => setError(messageOf(failure)));
   };
-  const mayReplace = () => !isEdited(draft) || confirm("The text in the editor is not applied. Replace it?");
+  const mayReplace = () => !isEdited(draft) || confirm("Discard your unapplied changes?");
   const setText = (text: string) => setDraft((draft) => draft && { ...draft, text, loaded: {} });
   const typed = (text: string) => setDraft((draft) => draft && { ...draft, text });
   const load = (keepsEdit: boolean) =>
@@ -79,7 +79,7 @@ export function Network() {
     if (!chosen || !mayReplace()) return;
     attempt(async () => {
       const { text } = await call<{ text: string }>("decode", chosen).catch((failure) => {
-        throw new Error(`the file ${chosen.name}: ${messageOf(failure)}`);
+        throw new Error(`cannot open ${chosen.name}: ${messageOf(failure)}`);
       });
       setText(text.replaceAll("\r\n", "\n"));
     });
@@ -87,7 +87,7 @@ export function Network() {
   const recall = (version: number) =>
     attempt(async () => {
       setText((await fetchVersion(version)).text);
-      setSaid(`The editor has version ${version}. Review and apply it to put it in force again.`);
+      setSaid(`Loaded version ${version} into the editor. Review and apply it to make it active.`);
     });
   const row = ({ version, at, by, note }: Version) => [
     <button key="load" type="button" className="small" onClick={() => mayReplace() && recall(version)}>
@@ -106,13 +106,13 @@ export function Network() {
           <div className="row">
             <input ref={file} type="file" hidden onChange={open} />
             <button type="button" onClick={() => file.current?.click()}>
-              Open a file
+              Open file
             </button>
             <button type="button" onClick={() => save(draft.text)}>
-              Save as a file
+              Save to file
             </button>
             <button type="button" onClick={() => mayReplace() && load(false)}>
-              Load what is in force
+              Load active version
             </button>
           </div>
         )}
@@ -127,9 +127,9 @@ export function Network() {
       </div>
       {draft && newer && isEdited(draft) && (
         <p className="note warn" role="alert">
-          {`${newer.by ?? "Somebody"} has applied version ${newer.version} since you began. Your text would undo that. `}
+          {`${newer.by ?? "Another user"} applied version ${newer.version} while you were editing. Applying your draft would overwrite those changes. `}
           <button type="button" className="small" onClick={() => setDraft({ ...draft, base: newer.version })}>
-            Keep my text
+            Keep my draft
           </button>
         </p>
       )}
@@ -137,9 +137,9 @@ export function Network() {
         <div className="editing">
           <section className="card" aria-label="Editor">
             <p className="quiet">
-              {draft.base ? `Version ${draft.base}` : "The first network"}
-              {isEdited(draft) && ", edited"}. The store keeps no comments, and fills in defaults: open your own file to
-              keep its form.
+              {draft.base ? `Version ${draft.base}` : "New configuration"}
+              {isEdited(draft) && " (modified)"}. Stored versions omit comments and include default values. To keep your
+              comments and layout, open your own network file.
             </p>
             <Editor draft={draft} onChange={typed} />
           </section>

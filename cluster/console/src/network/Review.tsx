@@ -1,4 +1,4 @@
-// What an edit would do. Only the text that was reviewed can be applied.
+// Previews the effects of an edit. Only reviewed text can be applied.
 import { type SubmitEvent, useRef, useState } from "react";
 import { call, messageOf } from "../api";
 import { useCluster, useRights } from "../cluster";
@@ -8,9 +8,9 @@ import { sentence } from "../words";
 import type { Draft } from "./draft";
 
 interface Plan {
-  /** Null if no network is in force, or if a warning says that they cannot be told. */
+  /** Null if there is no active configuration, or if the comparison failed (a warning explains why). */
   differences: string[] | null;
-  /** Null for those who may not apply: the store does not try it for them. */
+  /** Null for non-admins, who cannot request a dry run. */
   effects: string[] | null;
   warnings: string[];
   is_felt: boolean;
@@ -59,7 +59,7 @@ export function Review({ draft: { text, base }, onApplied }: Props) {
   return (
     <section className="card" aria-labelledby="review">
       <div className="row spread">
-        <h2 id="review">What it would do</h2>
+        <h2 id="review">Changes</h2>
         <button ref={button} type="button" className={plan ? "" : "main"} aria-disabled={isBusy} onClick={review}>
           Review
         </button>
@@ -67,16 +67,20 @@ export function Review({ draft: { text, base }, onApplied }: Props) {
       <Problem>{error}</Problem>
       <div aria-live="polite">
         {isBusy && <p className="quiet">Waiting for the store…</p>}
-        {plan ? <Outcome plan={plan} isFirst={base === 0} /> : <p className="quiet">A review changes nothing.</p>}
+        {plan ? (
+          <Outcome plan={plan} isFirst={base === 0} />
+        ) : (
+          <p className="quiet">Select Review to preview your changes before applying them.</p>
+        )}
       </div>
       {plan && mayApply && plan.differences?.length !== 0 && (
         <form onSubmit={apply} className="apply">
           <label>
-            Why, for the list of versions <input name="note" maxLength={250} />
+            Change note <input name="note" maxLength={250} />
           </label>
           {plan.is_felt && (
             <label>
-              <input type="checkbox" required /> I know that clients will notice this
+              <input type="checkbox" required /> I understand that this change affects clients
             </label>
           )}
           <button type="submit" className="main" aria-disabled={isBusy}>{`Apply to ${cluster}`}</button>
@@ -100,14 +104,14 @@ function Outcome({ plan: { differences, effects, warnings, is_felt }, isFirst }:
   const [shown, more] = useFirst(differences ?? [], "differences", 50);
   return (
     <>
-      {isFirst && !differences && <p>This will be the first network.</p>}
-      {differences?.length === 0 && <p>It is the same as what is in force.</p>}
+      {isFirst && !differences && <p>This will be the first network configuration.</p>}
+      {differences?.length === 0 && <p>No changes from the active configuration.</p>}
       {shown.length > 0 && <pre className="differences">{shown.join("\n")}</pre>}
       {more}
-      {list("What clients will notice", effects ?? [], "bad")}
+      {list("Impact on clients", effects ?? [], "bad")}
       {list("Warnings", warnings, "warn")}
-      {effects === null && <p className="quiet">Only an admin can see what becomes of leases, and apply it.</p>}
-      {effects && !is_felt && shown.length > 0 && <p>No client loses its lease or its server.</p>}
+      {effects === null && <p className="quiet">Only an admin can preview the impact on leases and apply changes.</p>}
+      {effects && !is_felt && shown.length > 0 && <p>No client will lose its lease or move to another server.</p>}
     </>
   );
 }

@@ -5,7 +5,7 @@ export interface Draft {
   text: string;
   /** Another object each time that the text comes from elsewhere than the keyboard. */
   loaded: object;
-  /** The version in force that the operator has seen; 0 if there was none. */
+  /** The active version that the draft is based on, or 0 if there was none. */
   base: number;
   /** The text as it was loaded from the store, or applied. */
   unedited: string;

@@ -20,23 +20,23 @@ export function Curves() {
     name,
     points.map((point) => (Object.hasOwn(point.answers, name) ? (point.answers[name] ?? null) : null)),
   ]);
-  const waits = ["half", "99 %"].map((name, at): [string, Values] => [
+  const waits = ["p50", "p99"].map((name, at): [string, Values] => [
     name,
     points.map(({ waits_us }) => (waits_us[at] ? Math.min(waits_us[at], WAIT_MAX_US) : null)),
   ]);
   return (
     <section className="card" aria-labelledby="curves">
       <div className="row spread">
-        <h2 id="curves">Rates and waits</h2>
-        <select aria-label="Time shown" value={minutes} onChange={(event) => setMinutes(+event.target.value)}>
+        <h2 id="curves">Traffic and latency</h2>
+        <select aria-label="Time range" value={minutes} onChange={(event) => setMinutes(+event.target.value)}>
           {MINUTES.map((minutes) => (
             <option key={minutes} value={minutes}>{`Last ${minutes} min`}</option>
           ))}
         </select>
       </div>
       <div className="halves">
-        <Chart title="Answers a second" {...{ times, range }} series={answers} words={count} />
-        <Chart title="Answers leave within (slowest frontend)" {...{ times, range }} series={waits} words={micros} />
+        <Chart title="Replies/s" {...{ times, range }} series={answers} words={count} />
+        <Chart title="Response time (slowest frontend)" {...{ times, range }} series={waits} words={micros} />
       </div>
     </section>
   );
@@ -60,7 +60,7 @@ function Chart({ title, times, range, series, words }: ChartProps) {
   const curves = series.length;
   useEffect(() => {
     const element = holder.current as HTMLElement;
-    // A canvas knows no variables, so the element resolves them. Each drawing asks anew, and so follows the theme.
+    // A canvas cannot use CSS variables. Resolve them on every redraw so that the colours follow the theme.
     const colour = (name: string) => () => {
       element.style.color = `var(--${name})`;
       return getComputedStyle(element).color;
@@ -102,7 +102,7 @@ function Chart({ title, times, range, series, words }: ChartProps) {
   }, [times, series, range]);
   const told = (value?: number | null) => (value === null || value === undefined ? "–" : words(value));
   const highest = (values: Values) => (values.some((v) => v !== null) ? Math.max(...values.map(Number)) : null);
-  const summary = series.map(([name, values]) => `${name}: at most ${told(highest(values))}`).join("; ");
+  const summary = series.map(([name, values]) => `${name}: max ${told(highest(values))}`).join("; ");
   const at = pointed ?? times.length - 1;
   return (
     <figure className="chart">

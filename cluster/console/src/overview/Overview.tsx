@@ -24,7 +24,8 @@ export function Overview() {
       <h1>Overview</h1>
       {status.network_version === 0 && (
         <p className="note warn">
-          No network is in force, so no client is served. <a href={href("network")}>Write or open one.</a>
+          Clients cannot be served until a network configuration is applied.{" "}
+          <a href={href("network")}>Configure the network.</a>
         </p>
       )}
       {warnings.length > 0 && (
@@ -40,9 +41,9 @@ export function Overview() {
         <Facts
           facts={{
             "Active leases": count((status.leases.ACTIVE ?? 0) + status.fixed_leases),
-            "Answers a second": problem || rates.length === 0 ? "?" : count(rates.reduce((a, b) => a + b)),
-            "Frontends heard": of(heard, frontends),
-            "Store nodes heard": of(reached, nodes),
+            "Replies/s": problem || rates.length === 0 ? "?" : count(rates.reduce((a, b) => a + b)),
+            "Frontends up": of(heard, frontends),
+            "Store nodes up": of(reached, nodes),
           }}
         />
       </div>
@@ -61,7 +62,7 @@ export function Overview() {
           <a href={href("pools")}>All pools</a>
         </section>
         <section className="card" aria-labelledby="latest">
-          <h2 id="latest">Latest events</h2>
+          <h2 id="latest">Recent events</h2>
           <EventList events={events.slice(0, EVENTS_SHOWN)} />
           <a href={href("events")}>More events</a>
         </section>

@@ -3,7 +3,7 @@ import type { ReactNode } from "react";
 import { type Frontend, type StoreNode, useCluster } from "../cluster";
 import { ActButton } from "../parts/Act";
 import { useFirst } from "../parts/Table";
-import { count, counted, span, wait } from "../words";
+import { count, counted, span, stateLabel, wait } from "../words";
 import { dutiesOf, servedAloneBy } from "./duties";
 import { type Line, Lines } from "./Lines";
 
@@ -29,7 +29,7 @@ export function Picture() {
     ),
   ];
   return (
-    <section className="card picture" aria-label="The cluster">
+    <section className="card picture" aria-label="Cluster topology">
       {!problem && <Lines lines={lines} />}
       <Column title="Store">
         {nodes.map((node) => (
@@ -47,7 +47,7 @@ export function Picture() {
             key={name}
             kind="pair"
             name={name}
-            state={problem ? "not known" : state}
+            state={problem ? "unknown" : state}
             tone={
               problem ? "" : state === "NORMAL" ? "good" : duties.some((d) => d.line === "answers") ? "warn" : "bad"
             }
@@ -59,7 +59,7 @@ export function Picture() {
             ))}
             {links.length > 0 && (
               <p className="quiet">
-                on {links.slice(0, LINKS_SHOWN).join(", ")}
+                Links: {links.slice(0, LINKS_SHOWN).join(", ")}
                 {links.length > LINKS_SHOWN && ` and ${counted(links.length - LINKS_SHOWN, "other link")}`}
               </p>
             )}
@@ -110,11 +110,11 @@ function NodeBox({ node: { name, address, role, reachable } }: { node: StoreNode
     <ActButton
       verb="Make leader"
       subject={name}
-      effect="The leader hands the leadership to this node. Clients notice nothing."
+      effect="Transfers leadership to this node. Clients are not affected."
       request={{ act: "lead", node: name }}
     />
   );
-  const state = !reachable ? "not heard" : isKnown ? role : name === status.node ? "heard last" : "not known";
+  const state = !reachable ? "unreachable" : isKnown ? role : name === status.node ? "last to respond" : "unknown";
   const tone = !reachable ? "bad" : isKnown ? (role === "leader" ? "lead" : "good") : "";
   return (
     <Box kind="node" name={name} state={state} tone={tone} act={act}>
@@ -127,33 +127,36 @@ function FrontendBox({ frontend: { info, state, is_heard, answers, wait_us, rese
   const cluster = useCluster();
   if (cluster.problem) {
     return (
-      <Box kind="frontend" name={info.name} state="not known" tone="">
-        <p className="quiet">Only the leader hears it.</p>
+      <Box kind="frontend" name={info.name} state="unknown" tone="">
+        <p className="quiet">Status is unavailable without the store leader.</p>
       </Box>
     );
   }
   const alone = servedAloneBy(info.name, cluster);
-  const risk = alone.length > 0 ? ` No partner serves ${alone.join(", ")}: new clients there will get no answer.` : "";
+  const risk =
+    alone.length > 0
+      ? ` No partner is available for ${alone.join(", ")}, so new clients there will not be served.`
+      : "";
   const effect = info.draining
-    ? "It gets ranges again, and answers its clients."
-    : `It gives its ranges back, and leaves its clients to its partners until you let it serve again.${risk}`;
+    ? "The frontend will be granted ranges and resume serving clients."
+    : `The frontend will return its ranges, and its partners will serve its clients until you undrain it.${risk}`;
   const request = { act: "drain", frontend: info.name, on: !info.draining };
-  const act = <ActButton verb={info.draining ? "Let serve" : "Drain"} subject={info.name} {...{ effect, request }} />;
+  const act = <ActButton verb={info.draining ? "Undrain" : "Drain"} subject={info.name} {...{ effect, request }} />;
   const tone = state === "live" ? "good" : is_heard || state === "stopped" ? "warn" : "bad";
   return (
-    <Box kind="frontend" name={info.name} state={state} tone={tone} act={act}>
+    <Box kind="frontend" name={info.name} state={stateLabel(state)} tone={tone} act={act}>
       {answers !== null && (
         <p>
-          {counted(answers, "answer")} a second{wait_us !== null && `, 99 % in ${wait(wait_us)}`}
+          {count(answers)} replies/s{wait_us !== null && `, p99 ${wait(wait_us)}`}
         </p>
       )}
       {reserve && (
         <p className="quiet">
-          reserve: {count(reserve.leases)} of {reserve.pool}
-          {reserve.lasts_ms !== null && `, for ${span(reserve.lasts_ms)}`}
+          Reserve: {count(reserve.leases)} in {reserve.pool}
+          {reserve.lasts_ms !== null && `, enough for ${span(reserve.lasts_ms)}`}
         </p>
       )}
-      {state === "not heard" && <p className="quiet">It may serve on by itself.</p>}
+      {state === "not heard" && <p className="quiet">No heartbeat. It may still be serving clients.</p>}
       {info.links_down.slice(0, LINKS_SHOWN).map((entry) => (
         <p key={entry}>{entry}</p>
       ))}

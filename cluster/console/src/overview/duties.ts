@@ -1,5 +1,6 @@
 // Who answers the clients of a relationship, as far as the store's leader can tell.
 import type { Cluster, Frontend, Relationship } from "../cluster";
+import { stateLabel } from "../words";
 
 export interface Duty {
   frontend: string;
@@ -31,19 +32,19 @@ export function dutiesOf(pair: Relationship, links: string[], { frontends, divis
   return names.map((frontend, at) => {
     const duty = (line: Duty["line"], words: string) => ({ frontend, line, words });
     const [own, other, ownDown = [], otherDown = []] = [partners[at], partners[1 - at], down[at], down[1 - at]];
-    if (problem) return duty("stands-by", "is not seen");
-    if (own?.info.draining) return duty("stands-by", "is drained");
-    if (!serves(own)) return duty("broken", `is ${own?.state ?? "never seen"}`);
-    if (links.length > 0 && ownDown.length === links.length) return duty("broken", "does not hear these links");
-    const but = ownDown.length > 0 ? `, but not on ${ownDown.join(", ")}` : "";
+    if (problem) return duty("stands-by", "status unknown");
+    if (own?.info.draining) return duty("stands-by", "drained");
+    if (!serves(own)) return duty("broken", stateLabel(own?.state ?? "never seen"));
+    if (links.length > 0 && ownDown.length === links.length) return duty("broken", "all links down");
+    const but = ownDown.length > 0 ? `, except on ${ownDown.join(", ")}` : "";
     const takenOver = otherDown.filter((link) => !ownDown.includes(link));
-    const alone = takenOver.length > 0 ? `, and alone on ${takenOver.join(", ")}` : "";
+    const alone = takenOver.length > 0 ? `, and all clients on ${takenOver.join(", ")}` : "";
     if (!serves(other) || (links.length > 0 && takenOver.length === links.length)) {
-      return duty("answers", `answers all${but}`);
+      return duty("answers", `serving all clients${but}`);
     }
-    if (divisions[pair.name] === "any") return duty("answers", `answers what reaches it${but}`);
-    if (divisions[pair.name] === "load-balancing") return duty("answers", `answers half${but}${alone}`);
-    if (at === 0) return duty("answers", `answers all${but}`);
-    return alone ? duty("answers", `answers on ${takenOver.join(", ")}`) : duty("stands-by", "stands by");
+    if (divisions[pair.name] === "any") return duty("answers", `serving any client that reaches it${but}`);
+    if (divisions[pair.name] === "load-balancing") return duty("answers", `serving half of the clients${but}${alone}`);
+    if (at === 0) return duty("answers", `serving all clients${but}`);
+    return alone ? duty("answers", `serving clients on ${takenOver.join(", ")}`) : duty("stands-by", "on standby");
   });
 }

@@ -86,7 +86,7 @@ function Question({ act, onDone, onClose }: { act: Act; onDone: (said: string[])
       <form onSubmit={send}>
         <h2 id="question">{`${act.verb}: ${act.subject}`}</h2>
         <p id="effect">
-          {act.effect} The cluster is <strong>{useCluster().status.cluster}</strong>.
+          {act.effect} Cluster: <strong>{useCluster().status.cluster}</strong>.
         </p>
         {act.children}
         <Problem>{error}</Problem>

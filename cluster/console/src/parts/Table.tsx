@@ -6,7 +6,7 @@ export function useFirst<T>(items: T[], what: string, step: number): [T[], React
   const [shown, setShown] = useState(step);
   const more = items.length > shown && (
     <button type="button" onClick={() => setShown(shown * 2)}>
-      {`Show more of the ${count(items.length)} ${what}`}
+      {`Show more ${what} (${count(items.length)} in total)`}
     </button>
   );
   return [items.slice(0, shown), more];

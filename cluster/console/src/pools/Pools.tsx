@@ -20,22 +20,22 @@ export function Pools({ opened }: { opened: string }) {
           Pool or link <input type="search" value={filter} onChange={(event) => setFilter(event.target.value)} />
         </label>
         <label>
-          <input type="checkbox" checked={isByFill} onChange={(event) => setByFill(event.target.checked)} /> Fullest
-          first
+          <input type="checkbox" checked={isByFill} onChange={(event) => setByFill(event.target.checked)} /> Sort by
+          usage
         </label>
-        <ul className="legend" aria-label="Colours of the bars">
+        <ul className="legend" aria-label="Legend">
           <li>
             <i className="active" /> active
           </li>
           <li>
-            <i className="ended" /> ended, and not free yet
+            <i className="ended" /> ended, not yet reusable
           </li>
           <li>
             <i className="aside" /> reserved or registered
           </li>
         </ul>
       </div>
-      {shown.length === 0 && <p className="quiet">No pool.</p>}
+      {shown.length === 0 && <p className="quiet">No pools found.</p>}
       {shown.map((pool) => (
         <PoolCard key={pool.id} pool={pool} isFirstOpen={pool.pool === opened} />
       ))}
@@ -52,10 +52,10 @@ export function PoolRow({ pool }: { pool: WholePool }) {
   });
   const tags = {
     retired: pool.retired,
-    shrinks: pool.shrinking,
+    shrinking: pool.shrinking,
     "no new clients": pool.renew_only,
-    "waits after a restore": pool.waits_after_restore,
-    "a part is nearly full":
+    "on hold after restore": pool.waits_after_restore,
+    "nearly full in one relationship":
       share < NEARLY_FULL && !pool.retired && pool.parts.some((part) => fill(part) >= NEARLY_FULL),
     "closed ranges": pool.closed !== "0",
   };
@@ -77,7 +77,7 @@ export function PoolRow({ pool }: { pool: WholePool }) {
         <span className="quiet">
           {pool.retired
             ? `${count(used)} still in use`
-            : `${Math.floor(share * 100)} %, ${count(used)} of ${count(pool.slots)}`}
+            : `${Math.floor(share * 100)}%, ${count(used)} of ${count(pool.slots)}`}
         </span>
       </span>
       <span className={`bar ${isNearlyFull ? "full" : ""}`}>
@@ -92,7 +92,7 @@ export function PoolRow({ pool }: { pool: WholePool }) {
 function PoolCard({ pool, isFirstOpen }: { pool: WholePool; isFirstOpen: boolean }) {
   const [isOpen, setOpen] = useState(isFirstOpen);
   const opens = pool.closed_for_ms?.[1];
-  const until = typeof opens === "number" ? `the last opens in ${span(opens)}` : "until an operator acts";
+  const until = typeof opens === "number" ? `all available in ${span(opens)}` : "operator action required";
   const shares = pool.shares.map(({ frontend, free }) => `${frontend} ${count(free)}`);
   const leases = Object.entries(pool.leases).map(([state, leases]) => `${count(leases)} ${state.toLowerCase()}`);
   return (
@@ -108,11 +108,11 @@ function PoolCard({ pool, isFirstOpen }: { pool: WholePool; isFirstOpen: boolean
             facts={{
               Link: pool.link,
               Relationship: pool.relationship,
-              Records: leases.join(", "),
+              "Lease records": leases.join(", "),
               "Granted to frontends": count(pool.granted),
-              "Free in their ranges": shares.join(", "),
+              "Free in granted ranges": shares.join(", "),
               "Not granted": count(pool.free),
-              Closed: pool.closed !== "0" && `${count(pool.closed)}; ${until}`,
+              "In closed ranges": pool.closed !== "0" && `${count(pool.closed)}; ${until}`,
             }}
           />
           <Ranges pool={pool.pool} />

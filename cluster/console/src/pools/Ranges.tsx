@@ -20,7 +20,7 @@ const PAUSE_MS = 5000;
 export function Ranges({ pool }: { pool: string }) {
   const { answer: ranges, error } = useCall<Range[]>("ranges", { pool }, PAUSE_MS);
   const row = ({ first, last, length_bits, state, frontend, leases, slots }: Range) => [
-    <code key="range">{`${first === last ? first : `${first} – ${last}`}${length_bits < 128 ? `, as /${length_bits}` : ""}`}</code>,
+    <code key="range">{`${first === last ? first : `${first} – ${last}`}${length_bits < 128 ? ` (/${length_bits} prefixes)` : ""}`}</code>,
     <span key="state" className={`tag ${state === "closed" ? "warn" : state === "granted" ? "good" : ""}`}>
       {state}
     </span>,
@@ -30,12 +30,12 @@ export function Ranges({ pool }: { pool: string }) {
       <i className="active" style={{ width: `${(100 * leases) / Number(slots)}%` }} />
     </span>,
   ];
-  const head = ["Range", "State", "Owner", "Records", "Fill"];
+  const head = ["Range", "State", "Owner", "Lease records", "Usage"];
   return (
     <>
       <Problem>{error}</Problem>
-      {ranges?.length === 0 && <p className="quiet">No range was granted yet.</p>}
-      {ranges?.[0] && <Table what={`ranges of ${pool}`} head={head} rows={ranges.map(row)} />}
+      {ranges?.length === 0 && <p className="quiet">No ranges have been granted yet.</p>}
+      {ranges?.[0] && <Table what={`ranges in ${pool}`} head={head} rows={ranges.map(row)} />}
     </>
   );
 }
