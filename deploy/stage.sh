@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lays out what package and tarball hold, as it lies under /usr. Usage: deploy/stage.sh PROGRAM FOLDER
+# Stages the files for the package and the tarball, laid out as under /usr. Usage: deploy/stage.sh BINARY DIRECTORY
 set -euo pipefail
 program=$(realpath "$1")
 to=$(realpath -m "$2")
@@ -7,8 +7,8 @@ cd "$(dirname "$0")/.."
 umask 022
 doc=$to/share/doc/leasehold
 
-# The notices of all crates in Cargo.lock that cargo has unpacked here, each text once. Cargo unpacks what it compiles, so
-# none of the program's is missing; some serve only the tests.
+# Prints the deduplicated licence notices of all crates in Cargo.lock that cargo has unpacked. This covers every crate
+# compiled into the binary, and possibly some test dependencies.
 third_party() {
     local crate folder file sum
     local -A unpacked=() holders=() text=()
@@ -17,7 +17,7 @@ third_party() {
             [ ! -d "$folder" ] || unpacked[$crate]=$folder
         done
     done
-    [ "${#unpacked[@]}" -gt 0 ] || { echo "the crates' sources are missing: run \`cargo fetch\`" >&2; return 1; }
+    [ "${#unpacked[@]}" -gt 0 ] || { echo "crate sources not found; run \`cargo fetch\`" >&2; return 1; }
     awk -F'"' '/^license = / { count = split(FILENAME, part, "/"); print part[count - 1] ": " $2 }' \
         "${unpacked[@]/%//Cargo.toml}" | sort
     while read -r sum file; do
@@ -44,15 +44,15 @@ mkdir -p "$to"/share/{man/man1,bash-completion/completions,zsh/site-functions,fi
 "$program" completions zsh >"$to/share/zsh/site-functions/_leasehold"
 "$program" completions fish >"$to/share/fish/vendor_completions.d/leasehold.fish"
 
-# The pages keep their places, so that their links hold.
+# Preserve the directory layout so that relative links work.
 install -Dm644 -t "$doc" README.md ARCHITECTURE.md CONTRIBUTING.md CHANGELOG.md LICENSE-*
 for folder in docs deploy/prometheus deploy/grafana; do
     [ ! -d "$folder" ] || cp -r --parents --no-preserve=mode "$folder" "$doc"
 done
 rm -rf "$doc/deploy/prometheus/tests"
-{ third_party; printf '\n======== the page of the console\n\n'; cat cluster/console/built/licenses.txt; } >"$doc/THIRD-PARTY"
+{ third_party; printf '\n======== web console\n\n'; cat cluster/console/built/licenses.txt; } >"$doc/THIRD-PARTY"
 
-# The program writes the example files, so they cannot fall behind it. The keys that it makes with them are thrown away.
+# Generate the example files so that they always match the binary. The generated keys are discarded.
 site=$(mktemp -d)
 trap 'rm -rf "$site"' EXIT
 "$program" init --dir "$site" --prefix 2001:db8:1::/64 --interface eth0 --delegate 2001:db8:f000::/36 --dns 2001:db8::53 \

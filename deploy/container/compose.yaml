@@ -1,11 +1,11 @@
-# Three store nodes and two frontends on one machine. docs/operations/install.md says how to make the folder `site`.
+# Three store nodes and two frontends on one machine. See docs/getting-started.md to create the `site` directory.
 x-node: &node
   image: localhost/leasehold
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]
   security_opt: [no-new-privileges]
-  # A frontend needs time to give its addresses back.
+  # Allow time for a frontend to return its ranges.
   stop_grace_period: 60s
 
 x-store: &store
@@ -16,9 +16,9 @@ x-store: &store
 x-frontend: &frontend
   <<: *node
   command: [frontend, -c, /etc/leasehold/frontend.toml]
-  # So the frontends stop first, while the store can still hear them.
+  # Stop the frontends first, while the store is still reachable.
   depends_on: [store-1, store-2, store-3]
-  # Port 547 without root or a capability.
+  # Allow binding to port 547 without root or capabilities.
   sysctls: [net.ipv4.ip_unprivileged_port_start=547]
   tmpfs: ["/run/leasehold-frontend:mode=1777"]
   healthcheck: {test: [CMD, leasehold-ready, "9548"], interval: 10s, timeout: 5s, start_period: 60s}
@@ -36,12 +36,12 @@ services:
   fe-a:
     <<: *frontend
     volumes: ["./site/machines/fe-a:/etc/leasehold:ro", "fe-a:/var/lib/leasehold-frontend"]
-    # Relays send to this address.
+    # Point relays at this address.
     networks: {default: {ipv6_address: "fd00:547::1:a"}}
   fe-b:
     <<: *frontend
     volumes: ["./site/machines/fe-b:/etc/leasehold:ro", "fe-b:/var/lib/leasehold-frontend"]
-    # Relays send to this address.
+    # Point relays at this address.
     networks: {default: {ipv6_address: "fd00:547::1:b"}}
 
 networks:

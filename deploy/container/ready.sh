@@ -1,5 +1,5 @@
 #!/bin/bash
-# Asks /readyz on a port of this container, and prints the answer. Bash alone does it, so the image needs no HTTP client.
+# Queries /readyz on the given local port and prints the response. Uses Bash so that the image needs no HTTP client.
 set -euo pipefail
 exec 3<>"/dev/tcp/::1/$1"
 printf 'GET /readyz HTTP/1.0\r\n\r\n' >&3

@@ -1,10 +1,10 @@
-# Alerts for Leasehold: docs/operations/monitoring.md. Each cluster is one job whose name begins with "leasehold".
+# Leasehold alert rules. Use one job per cluster, with a name starting with "leasehold". See docs/guides/monitoring.md.
 #
-# Some series come only from the store's leader. They move to another instance at an election, and may be absent for a
-# scrape. So rules take their last value of a minute, and group by job: `for` goes on counting, and no alert comes twice.
-# Such a rule needs a `for` of more than that minute, in which the former leader's last word still counts.
+# Some series are exported only by the store leader, so an election moves them to another instance and can leave a gap.
+# Rules on these series use last_over_time(...[1m]) and group by job, so that an election neither resets nor duplicates
+# the alert. Their `for` must exceed one minute, because the previous leader's last sample remains visible that long.
 #
-# Write spans of time in minutes: scripts/alerts/fire.sh shortens them.
+# Write all durations in minutes so that scripts/alerts/fire.sh can scale them.
 groups:
   - name: leasehold-service
     rules:
@@ -13,19 +13,19 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer Prometheus"
-          description: Start the process. If it runs, look at `listen` under [metrics] and at the firewall.
+          summary: "Prometheus cannot scrape {{ $labels.instance }}"
+          description: Start the process. If it is already running, check `listen` under [metrics] and the firewall.
 
       - alert: LeaseholdNoFrontendReady
-        # Only frontends have leasehold_frontend_draining. `up` is there even if all processes are gone.
+        # leasehold_frontend_draining selects the frontends. `up` exists even when every process is down.
         expr: |
           group by (job) (up{job=~"leasehold.*"})
           unless on (job) (leasehold_ready == 1 and on (job, instance) leasehold_frontend_draining)
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No frontend of {{ $labels.job }} can give a new lease"
-          description: Start the frontends. If they run, /readyz of each says what it lacks.
+          summary: "No frontend in {{ $labels.job }} can assign new leases"
+          description: Start the frontends. If they are already running, query /readyz on each one for the reason.
 
       - alert: LeaseholdPartnerLost
         expr: |
@@ -34,35 +34,41 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "The store does not hear that {{ $labels.frontend }} serves"
-          description: Start the frontend, or mend its way to the store. Drain it if it is to stay away.
+          summary: "Frontend {{ $labels.frontend }} is down or not serving, according to the store"
+          description: Start the frontend or restore its connection to the store. If the outage is planned, drain it.
 
       - alert: LeaseholdStoreOutOfReach
         expr: leasehold_frontend_store_in_reach == 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not reach the store"
-          description: Leave the frontend running, since it serves nobody after a restart. Bring the store, or the way to it, back.
+          summary: "Frontend {{ $labels.instance }} cannot reach the store"
+          description: >-
+            Do not restart the frontend, because it cannot start serving without the store. Check the store nodes and
+            the network.
 
       - alert: LeaseholdAutonomyRunningOut
-        # Unlimited autonomy gives +Inf / +Inf, which is not less than anything.
+        # Unlimited autonomy evaluates to +Inf / +Inf = NaN, which never matches.
         expr: |
           min by (job, instance) (leasehold_frontend_autonomy_left_seconds / leasehold_frontend_autonomy_seconds < 0.5)
           and on (job, instance) leasehold_frontend_store_in_reach == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its time without the store left"
-          description: Bring the store back now. `leasehold frontend-status` says how long each pool lasts.
+          summary: "Frontend {{ $labels.instance }} cannot reach the store and has {{ $value | humanizePercentage }} of its autonomy left"
+          description: >-
+            Restore access to the store before the frontend stops assigning and extending leases. `leasehold
+            frontend-status` shows the time left per pool.
 
       - alert: LeaseholdNewClientsUnanswered
         expr: sum by (job, instance) (rate(leasehold_frontend_discards_total{reason=~"ranges_dry|autonomy_ended"}[2m])) > 0
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has no address that it may give, and leaves clients unanswered"
-          description: Bring the store back if it is out of reach. Otherwise `leasehold admin pools` says what is closed.
+          summary: "Frontend {{ $labels.instance }} is dropping requests because its reserve or autonomy has run out"
+          description: >-
+            If the store is unreachable, restore access to it. Otherwise, check `leasehold admin pools` for closed
+            ranges.
 
       - alert: LeaseholdOverloaded
         expr: |
@@ -73,16 +79,16 @@ groups:
         for: 3m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} drops {{ $value | humanize }} messages a second"
-          description: Find who sends so much. Give the frontend more processor time, or a larger receive buffer.
+          summary: "Frontend {{ $labels.instance }} is overloaded and dropping {{ $value | humanize }} messages/s"
+          description: Identify the source of the traffic. If it is legitimate, add CPU capacity or enlarge the receive buffer.
 
       - alert: LeaseholdAnswersNotSent
         expr: sum by (job, instance) (rate(leasehold_frontend_answers_unsent_total[2m])) > 0.1
         for: 3m
         labels: {severity: warning}
         annotations:
-          summary: "Answers of {{ $labels.instance }} do not leave its machine"
-          description: Its log says why. Look at routes, the firewall and the size of the table of neighbours.
+          summary: "Frontend {{ $labels.instance }} is failing to send responses"
+          description: See the frontend's log for the cause. Check the routes, the firewall and the neighbour table size.
 
   - name: leasehold-leases
     rules:
@@ -92,8 +98,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Pool {{ $labels.pool }} has {{ $value | humanizePercentage }} left"
-          description: Make the pool larger, or its leases shorter.
+          summary: "Pool {{ $labels.pool }} is nearly full ({{ $value | humanizePercentage }} free)"
+          description: Enlarge the pool or shorten its lease lifetimes.
 
       - alert: LeaseholdPoolFull
         expr: min by (job, pool) (last_over_time(leasehold_pool_free_slots[1m])) == 0
@@ -101,20 +107,22 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Pool {{ $labels.pool }} is full"
-          description: Make the pool larger, or add one. If it is full by design, set `renew_only`.
+          description: Enlarge the pool or add another. If it is meant to be full, set `renew_only`.
 
       - alert: LeaseholdLinkCrowded
         expr: leasehold_frontend_crowded_links > 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "A link of {{ $labels.instance }} is near its limit of leases, or at it"
-          description: "`leasehold frontend-status` names the link. Raise its `leases_per_link`, or new clients get no lease."
+          summary: "A link on frontend {{ $labels.instance }} is at or near its lease limit"
+          description: >-
+            New clients get no lease once the limit is reached. Find the link with `leasehold frontend-status` and
+            raise its `leases_per_link`.
 
       - alert: LeaseholdAddressConflict
-        # A node that restarts counts old conflicts again. Unlike `increase`, `delta` does not take that for growth.
-        # A node that catches up counts them too, so only one that has led is believed.
-        # Frontends count too: one that reads the record before it has told its own lease leaves the store unaware.
+        # A restarted node recounts old conflicts. `increase` would treat them as new, so use `delta`.
+        # A node that is catching up also recounts them, so consider only recent leaders.
+        # Include frontends: the store misses a conflict that a frontend detects before reporting its own lease.
         expr: |
           max by (job) (
             delta(leasehold_store_conflicts_total{kind="two_clients"}[15m])
@@ -123,13 +131,15 @@ groups:
           ) > 0
         labels: {severity: critical}
         annotations:
-          summary: "Two clients of {{ $labels.job }} had one address"
-          description: "`leasehold admin conflicts` names those that the store saw. Make sure that no frontend runs which was declared down."
+          summary: "An address or prefix in {{ $labels.job }} was assigned to two clients"
+          description: >-
+            Run `leasehold admin conflicts` to list the conflicts that the store detected. Check that every frontend
+            declared down has really stopped.
 
   - name: leasehold-store
     rules:
       - alert: LeaseholdNoLeader
-        # A leader notices only after a moment that it has lost its majority. It is believed while most nodes run.
+        # A leader does not detect quorum loss immediately, so also require more than half of the nodes to be up.
         expr: |
           group by (job) (up{job=~"leasehold.*"})
           unless on (job) (
@@ -140,55 +150,59 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No store node of {{ $labels.job }} leads a majority"
-          description: Bring a majority of the store nodes back. Leave the frontends running.
+          summary: "The store in {{ $labels.job }} has no leader or has lost quorum"
+          description: >-
+            Bring enough store nodes back online to restore quorum. Do not restart the frontends. See
+            docs/guides/recovery.md.
 
       - alert: LeaseholdNoQuorumMargin
-        # A store of one or two nodes never has a margin.
+        # Skip stores with one or two nodes, which can never tolerate a failure.
         expr: |
           min by (job) (last_over_time(leasehold_store_quorum_margin[1m])) == 0
           and on (job) leasehold_store_voters > 2
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "The store of {{ $labels.job }} stops if one more node fails"
-          description: "`leasehold admin nodes` shows which node is missing. Start or replace it, and restart no other."
+          summary: "The store in {{ $labels.job }} will lose quorum if one more node fails"
+          description: >-
+            Find the unreachable node with `leasehold admin nodes`, then start or replace it. Do not restart any other
+            store node.
 
       - alert: LeaseholdDiskSlow
-        # Above 50 ms the store stretches its timings, and replaces a leader later.
+        # Above 50 ms, the store increases its timeouts, which slows down leader failover.
         expr: rate(leasehold_store_disk_write_seconds_sum[5m]) / rate(leasehold_store_disk_write_seconds_count[5m]) > 0.05
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A write of {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
-          description: Give the data folder a faster disk, or one of its own.
+          summary: "Disk writes on {{ $labels.instance }} are taking {{ $value | humanizeDuration }} on average"
+          description: Move the data directory to a faster or dedicated disk.
 
       - alert: LeaseholdDiskHangs
         expr: leasehold_store_disk_hangs == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.instance }} hangs"
-          description: Mend the disk or its storage network. The node then catches up without a restart.
+          summary: "Disk writes on {{ $labels.instance }} have stalled"
+          description: Check the disk and any storage network. Once writes resume, the node catches up without a restart.
 
       - alert: LeaseholdDiskFilling
-        # The history stops at a tenth or 1 GiB, whichever is less. This comes before that on a disk of any size.
+        # Fires before lease history recording stops, which happens at 10% or 1 GiB free, whichever is less.
         expr: |
           leasehold_store_disk_free_bytes / leasehold_store_disk_size_bytes < 0.2
           and leasehold_store_disk_free_bytes < 10 * 2^30
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left"
-          description: Free space, or shorten `keep` under [history]. A full disk ends the node.
+          summary: "Disk space on {{ $labels.instance }} is low ({{ $value | humanizePercentage }} free)"
+          description: Free up space or reduce `keep` under [history]. The store node exits if the disk fills up.
 
       - alert: LeaseholdHistoryFailing
         expr: leasehold_store_history_failing == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot write its history"
-          description: "`leasehold admin status` says why. Free space, or mend the file or syslog."
+          summary: "Store node {{ $labels.instance }} cannot write its lease history"
+          description: Run `leasehold admin status` for the cause. Check disk space and the history file or syslog destination.
 
   - name: leasehold-upkeep
     rules:
@@ -196,8 +210,8 @@ groups:
         expr: leasehold_certificate_expiry_timestamp_seconds - time() < 30 * 86400 >= 7 * 86400
         labels: {severity: info}
         annotations:
-          summary: &expires "The certificate of {{ $labels.instance }} has {{ $value | humanizeDuration }} left"
-          description: &renew Renew it with `leasehold certs renew`, and put the new files in place. No restart is needed.
+          summary: &expires "The certificate for {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: &renew Run `leasehold certs renew` and install the new files. No restart is needed.
 
       - alert: LeaseholdCertificateExpiresIn7Days
         expr: leasehold_certificate_expiry_timestamp_seconds - time() < 7 * 86400 >= 86400
@@ -210,42 +224,46 @@ groups:
         annotations: {summary: *expires, description: *renew}
 
       - alert: LeaseholdClockWrong
-        # A scrape is stamped when it begins, and may take ten seconds.
+        # Samples are timestamped at the start of a scrape, which can take up to ten seconds.
         expr: abs(leasehold_time_seconds - timestamp(leasehold_time_seconds)) > 10
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The clocks of {{ $labels.instance }} and Prometheus differ by {{ $value | humanizeDuration }}"
-          description: Mend the time service of that machine. Certificates and the history depend on it.
+          summary: "The clock on {{ $labels.instance }} differs from the Prometheus server's by {{ $value | humanizeDuration }}"
+          description: >-
+            Check time synchronisation on both machines. Certificate validation and the lease history need an accurate
+            clock.
 
       - alert: LeaseholdClockJumped
         expr: increase(leasehold_frontend_clock_jumps_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "The machine of {{ $labels.instance }} was paused, or its clock was set"
-          description: Do not pause or snapshot the machine of a frontend. Have its time service slew the clock.
+          summary: "Frontend {{ $labels.instance }} detected a clock jump or a machine pause"
+          description: Do not pause or snapshot frontend machines. Configure NTP to slew the clock instead of stepping it.
 
       - alert: LeaseholdNetworkVersionLags
         expr: leasehold_network_version < on (job) group_left max by (job) (leasehold_network_version)
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} still uses version {{ $value }} of the network"
-          description: Mend its way to the store's leader. A frontend must be named in the network file.
+          summary: "{{ $labels.instance }} is using an outdated network configuration (version {{ $value }})"
+          description: >-
+            Check its connection to the store leader. For a frontend, also check that it is listed in the network
+            file.
 
       - alert: LeaseholdMixedVersions
         expr: count by (job) (group by (job, version) (last_over_time(leasehold_build_info[1m]))) > 1
         for: 30m
         labels: {severity: info}
         annotations:
-          summary: "{{ $labels.job }} runs {{ $value }} versions of the program"
+          summary: "Cluster {{ $labels.job }} is running {{ $value }} different Leasehold versions"
           description: Finish the upgrade. `leasehold admin nodes` and `leasehold admin frontends` show the versions.
 
       - alert: LeaseholdStatusWarns
-        # This covers what has no metric of its own, such as a link that a frontend does not serve.
+        # Catches problems that have no dedicated metric, such as a frontend not serving one of its links.
         expr: max by (job) (last_over_time(leasehold_warnings[1m])) > 0
         for: 15m
         labels: {severity: info}
         annotations:
-          summary: "The store of {{ $labels.job }} has warnings"
-          description: "`leasehold admin status --check` says what they are, and what helps."
+          summary: "The store in {{ $labels.job }} is reporting warnings"
+          description: Run `leasehold admin status --check` for details and suggested fixes.

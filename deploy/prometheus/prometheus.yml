@@ -1,6 +1,6 @@
-# An example for Prometheus: docs/operations/monitoring.md. Put alerts.yml beside this file.
+# Example Prometheus configuration. Put alerts.yml in the same directory. See docs/guides/monitoring.md.
 global:
-  # The rules need several samples in a minute.
+  # The alert rules need several samples per minute.
   scrape_interval: 15s
   evaluation_interval: 15s
 
@@ -8,8 +8,8 @@ rule_files:
   - alerts.yml
 
 scrape_configs:
-  # One job holds all processes of one cluster, since rules and dashboard tell clusters apart by `job`.
-  # Its name must begin with "leasehold". Another cluster gets another job, such as leasehold-north.
+  # Use one job per cluster: the alert rules and the dashboard identify a cluster by its `job` label.
+  # Job names must start with "leasehold", for example leasehold-north.
   - job_name: leasehold
     static_configs:
       - targets:

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks deploy/prometheus and deploy/grafana without a cluster: the rules load and pass their tests, each query of the
-# dashboard parses, and the docs have each metric and alert. scripts/alerts/fire.sh tries the rules on a real cluster.
+# Checks deploy/prometheus and deploy/grafana without a cluster: the rules pass their tests, the dashboard queries parse,
+# and every metric and alert is documented. scripts/alerts/fire.sh tests the rules against a real cluster.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 promtool=$(scripts/alerts/promtool.sh)/promtool
@@ -13,7 +13,7 @@ quietly() { local said; said=$("$@" 2>&1) || complain "$said"; }
 quietly "$promtool" check config --lint-fatal deploy/prometheus/prometheus.yml
 quietly "$promtool" test rules deploy/prometheus/tests/*.yml
 
-# A string of JSON is one of YAML too, so each query becomes a rule as it stands. Grafana would fill in the spans.
+# JSON strings are valid YAML, so each query can be checked as a rule once Grafana's interval variables are substituted.
 queries=$(grep -oE '"expr": *"([^"\\]|\\.)*"' "$dashboard" | sed -E 's/[$]__(rate_interval|range)/5m/g')
 quietly "$promtool" check rules <(
     echo 'groups: [{name: dashboard, rules: ['
@@ -25,15 +25,15 @@ metrics=$(grep -ohE 'leasehold_[a-z_]+' "$rules" "$dashboard" | sort -u)
 for metric in $metrics; do
     row="| \`$metric\` | "
     [[ ! $metric =~ _(bucket|sum|count)$ ]] || row="| \`${metric%_*}\` | histogram "
-    grep -qF "$row" docs/operations/metrics.md || complain "docs/operations/metrics.md lacks $metric"
+    grep -qF "$row" docs/reference/metrics.md || complain "docs/reference/metrics.md does not document $metric"
 done
 
 alerts=$(sed -n 's/^ *- alert: //p' "$rules")
 for alert in $alerts; do
-    grep -qF "| \`$alert\` |" docs/operations/monitoring.md || complain "docs/operations/monitoring.md lacks $alert"
+    grep -qF "| \`$alert\` |" docs/guides/monitoring.md || complain "docs/guides/monitoring.md does not document $alert"
     grep -qF "alertname=\"$alert\"" deploy/prometheus/tests/recorded.yml ||
-        complain "$alert has no recorded test: give it a fault in scripts/alerts/fire.sh, and run that with --record"
+        complain "$alert has no recorded test; add a fault to scripts/alerts/fire.sh and run it with --record"
 done
 
 [ $failed = 0 ] || exit 1
-echo "$(wc -l <<<"$alerts") alerts and $(wc -l <<<"$queries") queries of the dashboard are sound"
+echo "$(wc -l <<<"$alerts") alerts and $(wc -l <<<"$queries") dashboard queries passed"

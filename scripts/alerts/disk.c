@@ -1,4 +1,4 @@
-// Makes the disk of a store node's log slow, or makes it hang, while the file that DISK_FAULT names says so.
+// Delays or blocks a store node's log syncs while the file at $DISK_FAULT contains "slow" or "hang".
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <stdio.h>

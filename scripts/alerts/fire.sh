@@ -1,25 +1,25 @@
 #!/usr/bin/env bash
-# Fires each alert of deploy/prometheus/alerts.yml by its fault, on a real cluster with a real Prometheus. Fails if an alert
-# does not fire, fires before its fault, or fires on a healthy cluster. It takes four minutes.
+# Triggers every alert in deploy/prometheus/alerts.yml by injecting faults into a real cluster monitored by Prometheus.
+# Fails if an alert does not fire, fires before its fault, or fires on a healthy cluster. Takes about four minutes.
 #
-# Usage: scripts/alerts/fire.sh PROGRAM [--record]
-# --record writes the series of this run, and what fired, to deploy/prometheus/tests/recorded.yml.
+# Usage: scripts/alerts/fire.sh BINARY [--record]
+# --record saves the run's series and alerts to deploy/prometheus/tests/recorded.yml.
 #
-# The rules are the shipped ones, but each `for` and each range is 15 times shorter, as is the time between scrapes.
-# It needs root or user namespaces, and cc, curl, ip, jq and nft. All processes and packets stay in its own namespaces.
+# Uses the shipped rules, with all `for` durations, range selectors and the scrape interval divided by 15.
+# Requires root or user namespaces, plus cc, curl, ip, jq and nft. Runs in private network and PID namespaces.
 set -euo pipefail
-[[ -x ${1:-} && ${2:---record} = --record ]] || { echo "usage: $0 PROGRAM [--record]" >&2; exit 2; }
+[[ -x ${1:-} && ${2:---record} = --record ]] || { echo "usage: $0 BINARY [--record]" >&2; exit 2; }
 root=$(realpath "$(dirname "$0")/../..")
 program=$(realpath "$1")
 
 if [ $$ != 1 ]; then
-    for tool in cc curl ip jq nft; do command -v $tool >/dev/null || { echo "needs $tool" >&2; exit 2; }; done
+    for tool in cc curl ip jq nft; do command -v $tool >/dev/null || { echo "$tool is required" >&2; exit 2; }; done
     PROMETHEUS=$("$root/scripts/alerts/promtool.sh")/prometheus
     export PROMETHEUS
     work=$(mktemp -d -t leasehold-alerts.XXXXXX)
     user=()
     [ "$(id -u)" = 0 ] || user=(--map-root-user)
-    # When the first process of the namespace ends, the kernel ends all others.
+    # When PID 1 in the namespace exits, the kernel kills the remaining processes.
     if (cd "$work" && timeout --foreground -s KILL 900 unshare "${user[@]}" --net --pid --mount-proc --kill-child \
         "$root/scripts/alerts/fire.sh" "$program" "${@:2}"); then
         rm -rf "$work"
@@ -38,21 +38,21 @@ complain() { echo "FAILED: $*" >&2; failed=1; }
 declare -A began fault
 firing() { echo "ALERTS{alertname=\"Leasehold$1\", alertstate=\"firing\", job=\"leasehold\"}"; }
 
-# cause FAULT ALERT...: notes that the fault of these alerts begins now.
+# cause FAULT ALERT...: records the start of the fault that should trigger these alerts.
 cause() {
     local alert
     for alert in "${@:2}"; do
-        ! holds "$(firing "$alert")" || complain "$alert fires before its fault"
+        ! holds "$(firing "$alert")" || complain "$alert fired before its fault"
         began[$alert]=$EPOCHSECONDS fault[$alert]=$1
     done
 }
 
-# expect ALERT...: waits until each one fires, and prints its row. The fault lasts a little longer, so that a replay of the
-# series need not hit the same second.
+# expect ALERT...: waits for each alert to fire and prints its row. Then prolongs the fault briefly, so that replaying
+# the series does not depend on exact timing.
 expect() {
     local alert at
     for alert; do
-        within 60 holds "$(firing "$alert")" || { complain "$alert does not fire"; continue; }
+        within 60 holds "$(firing "$alert")" || { complain "$alert did not fire"; continue; }
         at=$(query "$(firing "$alert")[$((EPOCHSECONDS - ${began[$alert]} + 1))s]" | jq '[.[].values[0][0]] | min | ceil')
         printf '%-29s %-61s %3d\n' "$alert" "${fault[$alert]}" $((at - ${began[$alert]}))
         echo "Leasehold$alert ${began[$alert]} $at ${fault[$alert]}" >>fired.txt
@@ -60,10 +60,10 @@ expect() {
     sleep 4
 }
 
-# quiet ALERT...: waits until each one has ended.
+# quiet ALERT...: waits for each alert to resolve.
 quiet() {
     local alert
-    for alert; do within 60 holds "absent($(firing "$alert"))" || complain "$alert does not end"; done
+    for alert; do within 60 holds "absent($(firing "$alert"))" || complain "$alert did not resolve"; done
 }
 
 # new_certificate NAME DAYS
@@ -75,7 +75,7 @@ new_certificate() {
 healthy() {
     clients 1 calm-fe --rate 5/s --clients 5000 --duration 15m
     clients 1 "fe-a fe-b" --rate 20/s --clients 20000 --duration 15m
-    # Planned work must wake nobody.
+    # Planned maintenance must not trigger alerts.
     admin frontend drain fe-b >/dev/null
     local old
     old=$(leader)
@@ -85,53 +85,53 @@ healthy() {
     admin frontend undrain fe-b >/dev/null
     sleep 3
     healthy_until=$EPOCHSECONDS
-    ! holds 'count_over_time(ALERTS{alertstate="firing"}[1h])' || complain "alerts fire without a fault: $(query ALERTS)"
+    ! holds 'count_over_time(ALERTS{alertstate="firing"}[1h])' || complain "alerts fired without a fault: $(query ALERTS)"
 }
 
 creeping_faults() {
-    # No other release has metrics yet, so a copy of the program gets another number.
+    # Simulate another release by patching the version number in a copy of the binary.
     local version old
     version=$("$program" --version | grep -oE '[0-9]+\.[0-9]+\.[0-9]+' | head -1)
     LC_ALL=C sed "s/${version//./\\.}/${version%?}$(((${version: -1} + 1) % 10))/g" "$program" >other-version
     chmod +x other-version
-    cause "store-1 runs a copy of the program with another version" MixedVersions
+    cause "store-1 runs a different version" MixedVersions
     stop TERM store-1
     start store-1 ./other-version
     within 30 admin status --check
 
     cause "19 clients in a pool of 20" PoolNearlyFull StatusWarns
     clients 2 "fe-a fe-b" --clients 19 --rate 10/s --duration 4s
-    cause "7 clients on a link that may have 8 leases" LinkCrowded
+    cause "7 clients on a link limited to 8 leases" LinkCrowded
     clients 5 "fe-a fe-b" --clients 7 --rate 10/s --duration 2s
-    cause "store-2 gets a certificate for 20 days" CertificateExpiresIn30Days
+    cause "store-2 has a certificate that expires in 20 days" CertificateExpiresIn30Days
     new_certificate store-2 20
-    cause "store-3 gets one for 5 days" CertificateExpiresIn7Days
+    cause "store-3 has a certificate that expires in 5 days" CertificateExpiresIn7Days
     new_certificate store-3 5
-    cause "fe-a gets one for a day" CertificateExpiresIn1Day
+    cause "fe-a has a certificate that expires in 1 day" CertificateExpiresIn1Day
     new_certificate fe-a 1
-    cause "the clock of fe-b is set a minute ahead" ClockJumped ClockWrong
+    cause "the clock on fe-b jumps a minute ahead" ClockJumped ClockWrong
     printf '\074' | dd of=fe-b.clock conv=notrunc status=none
     expect ClockJumped CertificateExpiresIn{30Days,7Days,1Day}
 
-    # The pool's series move to another instance while its alert waits.
+    # Move the pool's series to another instance while its alert is pending.
     within 30 holds 'ALERTS{alertname="LeaseholdPoolNearlyFull"}'
     old=$(leader)
     stop KILL "$old"
     within 30 holds "leasehold_store_is_leader{job=\"leasehold\", instance!=\"$old\"} == 1"
     if [ "$old" = store-1 ]; then start store-1 ./other-version; else start "$old"; fi
-    cause "each write of store-2 takes 100 ms" DiskSlow
+    cause "disk writes on store-2 take 100 ms" DiskSlow
     echo slow >store-2.disk
-    cause "a file leaves 40 of 512 MiB on the disk of store-3" DiskFilling HistoryFailing
+    cause "the disk on store-3 has 40 of 512 MiB free" DiskFilling HistoryFailing
     fallocate -l $(($(df -B1 --output=avail store-3 | tail -1) - (40 << 20))) store-3/filler
     expect PoolNearlyFull LinkCrowded ClockWrong DiskSlow DiskFilling HistoryFailing
     holds 'count(changes(ALERTS_FOR_STATE{alertname="LeaseholdPoolNearlyFull"}[1h])) == 1
         and sum(changes(ALERTS_FOR_STATE{alertname="LeaseholdPoolNearlyFull"}[1h])) == 0' ||
-        complain "PoolNearlyFull began anew with another leader"
+        complain "PoolNearlyFull was reset by the leader change"
     rm store-3/filler
 
-    cause "more clients come to that pool" PoolFull
+    cause "3 more clients exhaust the pool of 20" PoolFull
     clients 2 "fe-a fe-b" --clients 3 --rate 10/s --duration 3s
-    cause "the writes of store-2 hang" DiskHangs
+    cause "disk writes on store-2 hang" DiskHangs
     echo hang >store-2.disk
     expect PoolFull DiskHangs
     rm store-2.disk
@@ -139,7 +139,7 @@ creeping_faults() {
 }
 
 packet_faults() {
-    cause "fe-a stands still half of the time, at 1,000 clients a second" Overloaded
+    cause "fe-a is paused half of the time at 1,000 clients/s" Overloaded
     clients 1 fe-a --rate 1000/s --clients 20000 --duration 20s
     for _ in {1..20}; do
         kill -STOP "${pid[fe-a]}"; sleep 0.5; kill -CONT "${pid[fe-a]}"; sleep 0.5
@@ -147,9 +147,9 @@ packet_faults() {
     local pauses=$!
     expect Overloaded
     wait $pauses
-    # The pauses may have made answers too old.
+    # Responses may have been dropped as stale during the pauses.
     quiet AnswersNotSent
-    cause "the firewall refuses the answers of fe-a" AnswersNotSent
+    cause "the firewall drops responses from fe-a" AnswersNotSent
     nft "add table inet faults; add chain inet faults out { type filter hook output priority 0; }
         add rule inet faults out udp sport 154${number[fe-a]} drop"
     expect AnswersNotSent
@@ -161,20 +161,20 @@ cut_off() {
     clients 4 "fe-a fe-b" --clients 1 --duration 2s
     wait $! || true
     quiet PartnerLost StoreOutOfReach
-    cause "fe-b loses the store, since its certificate is revoked" PartnerLost StoreOutOfReach
-    cause "the same, with an autonomy of 40 s" AutonomyRunningOut
+    cause "fe-b is disconnected by revoking its certificate" PartnerLost StoreOutOfReach
+    cause "fe-b is disconnected, with an autonomy of 40 s" AutonomyRunningOut
     "$program" certs revoke --dir pki pki/frontend-fe-b.pem >/dev/null
     within 30 holds 'leasehold_frontend_store_in_reach{instance="fe-b"} == 0'
-    cause "the same, and the network is changed" NetworkVersionLags
+    cause "fe-b is disconnected and the network configuration changes" NetworkVersionLags
     printf '[options]\ndns_servers = ["2001:db8::53"]\n' >>network.toml
     admin network apply network.toml >/dev/null 2>&1
-    cause "the same, and 300 clients use up the reserve of fe-b" NewClientsUnanswered
+    cause "fe-b is disconnected and 300 clients exhaust its reserve" NewClientsUnanswered
     clients 3 fe-b --clients 300 --rate 30/s --duration 30s
-    # The printer extends its lease at fe-b, and the store does not hear of it.
+    # The printer renews its lease with fe-b, which cannot report it to the store.
     seed=$printer clients 4 fe-b --clients 1 --duration 5s
     expect PartnerLost StoreOutOfReach AutonomyRunningOut NetworkVersionLags NewClientsUnanswered
 
-    cause "fe-b is declared down but runs, and its lease is freed" AddressConflict
+    cause "fe-b is declared down while running, and its lease is freed" AddressConflict
     admin frontend declare-down fe-b --i-made-sure >/dev/null
     admin lease free 2001:db8:4::1 --i-made-sure >/dev/null
     clients 4 fe-a --clients 1 --duration 5s
@@ -184,7 +184,7 @@ cut_off() {
 }
 
 crashes() {
-    # The leader stays: that is the harder case, since it goes on calling itself the leader.
+    # Kill only followers. This is the harder case, because the remaining node still reports itself as leader.
     local followers
     mapfile -t followers < <(printf '%s\n' store-{1,2,3} | grep -vx "$(leader)")
     cause "a follower is killed" ProcessDown NoQuorumMargin
@@ -198,7 +198,7 @@ crashes() {
     expect NoLeader NoFrontendReady
 }
 
-# Writes all series that the rules read, and which alerts fired, as a test for promtool.
+# Saves the rules' input series and the alerts that fired as a promtool test.
 record() {
     local rules=$root/deploy/prometheus/alerts.yml selector
     for selector in 'up' $(grep -v '^ *#' "$rules" | grep -oE 'leasehold_[a-z_]+(\{[^}]*\})?' | sort -u) 'ALERTS{alertstate="firing"}'; do
@@ -211,16 +211,16 @@ record() {
 set_up "$PROMETHEUS"
 from=$EPOCHSECONDS
 healthy
-printf '%-29s %-61s %s\n' alert fault "seconds until it fires, $SPEED times faster than shipped"
+printf '%-29s %-61s %s\n' alert fault "seconds to fire (at ${SPEED}x speed)"
 creeping_faults
 packet_faults
 cut_off
 crashes
 
 calm=$(query 'count_over_time(ALERTS{alertstate="firing", job!="leasehold"}[1h])')
-[ "$calm" = '[]' ] || complain "alerts fire on the healthy cluster: $calm"
+[ "$calm" = '[]' ] || complain "alerts fired on the healthy cluster: $calm"
 while read -r alert; do
-    grep -q "^$alert " fired.txt || complain "no fault has fired $alert"
+    grep -q "^$alert " fired.txt || complain "no fault triggered $alert"
 done < <(sed -n 's/^ *- alert: //p' alerts.yml)
 [[ $failed = 1 || -z ${2:-} ]] || record
 exit $failed

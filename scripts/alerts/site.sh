@@ -1,12 +1,12 @@
 # shellcheck shell=bash
-# The clusters and the Prometheus of scripts/alerts/fire.sh, which reads this file. It sets `program` and `root`, and runs
-# in an empty folder, in namespaces of its own.
+# Sets up the clusters and Prometheus. Sourced by scripts/alerts/fire.sh, which sets `program` and `root` and runs in an
+# empty directory inside private namespaces.
 #
-# The job "leasehold" has three store nodes and two frontends, and gets the faults. The job "leasehold-calm" is a site of
-# one machine, and gets none.
+# Faults are injected into the job "leasehold" (three store nodes, two frontends). The job "leasehold-calm" is a
+# single-machine cluster that stays healthy.
 # shellcheck disable=SC2154
 
-# Prometheus runs this much faster: it scrapes each second instead of each 15, and a minute of the rules lasts 4 s.
+# Speed-up factor: Prometheus scrapes every second instead of every 15 s, and a minute in the rules becomes 4 s.
 SPEED=15
 declare -A number=([store-1]=1 [store-2]=2 [store-3]=3 [fe-a]=4 [fe-b]=5 [calm-store]=6 [calm-fe]=7)
 declare -A pid
@@ -22,12 +22,12 @@ leader() { query 'leasehold_store_is_leader{job="leasehold"} == 1' | jq -er '.[0
 within() {
     local end=$((SECONDS + $1))
     until "${@:2}" >last.log 2>&1; do
-        ((SECONDS < end)) || { echo "not within $1 s: ${*:2}"; cat last.log; return 1; } >&2
+        ((SECONDS < end)) || { echo "timed out after $1 s: ${*:2}"; cat last.log; return 1; } >&2
         sleep 0.5
     done
 }
 
-# tls ROLE NAME: issues a certificate, and prints its table.
+# tls ROLE NAME: issues a certificate and prints the [tls] table for it.
 tls() {
     "$program" certs issue --dir pki --role "$1" --name "$2" >/dev/null
     printf '[tls]\nca = "pki/ca.pem"\ncert = "pki/%s.pem"\nkey = "pki/%s.key"\ncrl = "pki/crl.pem"\n' "$1-$2" "$1-$2"
@@ -60,7 +60,7 @@ write_node() {
         printf '[metrics]\nlisten = "[::1]:954%s"\n' "$n"
         tls "$(role "$name")" "$name"
     } >"$name.toml"
-    # The seconds by which its clock is wrong.
+    # The node's clock offset in seconds.
     truncate -s 8 "$name.clock"
 }
 
@@ -86,7 +86,7 @@ write_networks() {
     } >calm-network.toml
 }
 
-# start NAME [PROGRAM]
+# start NAME [BINARY]
 start() {
     LD_PRELOAD=$PWD/faults.so WALL_CLOCK=$1.clock DISK_FAULT=$1.disk \
         "${2:-$program}" "$(role "$1")" -c "$1.toml" >>"$1.log" 2>&1 &
@@ -99,7 +99,7 @@ stop() {
     wait "${pid[$2]}" 2>/dev/null || true
 }
 
-# clients LINK FRONTENDS OPTION...: plays new clients in the background; $! is their process.
+# clients LINK FRONTENDS OPTION...: simulates new clients in the background; $! is the load generator's PID.
 clients() {
     local name servers=()
     for name in $2; do servers+=(--server "[::1]:154${number[$name]}"); done

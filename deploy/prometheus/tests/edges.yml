@@ -1,8 +1,8 @@
-# Cases that a real run does not hit for certain. These series are made up.
+# Synthetic series for edge cases that a recorded run may not cover.
 rule_files: [../alerts.yml]
 evaluation_interval: 15s
 tests:
-  - name: an election, with two scrapes without a leader, neither restarts the wait nor doubles the alert
+  - name: an election lasting two scrapes neither resets nor duplicates a pending alert
     interval: 15s
     input_series:
       - {series: 'leasehold_pool_slots{job="leasehold",instance="store-1",pool="lan"}', values: 100x8 stale}
@@ -18,10 +18,10 @@ tests:
         exp_alerts:
           - exp_labels: {job: leasehold, pool: lan, severity: warning}
             exp_annotations:
-              summary: Pool lan has 4% left
-              description: Make the pool larger, or its leases shorter.
+              summary: Pool lan is nearly full (4% free)
+              description: Enlarge the pool or shorten its lease lifetimes.
 
-  - name: a drained frontend is not lost, and does not hide its namesake in another cluster
+  - name: draining a frontend suppresses its alert, but not for a frontend with the same name in another cluster
     interval: 15s
     input_series:
       - {series: 'leasehold_partner_live{job="leasehold",instance="store-1",frontend="fe-a"}', values: 0x20}
@@ -42,7 +42,7 @@ tests:
     alert_rule_test:
       - {alertname: LeaseholdAutonomyRunningOut, eval_time: 2m, exp_alerts: []}
 
-  - name: old conflicts that a node counts again, after a restart or while it catches up, are no news
+  - name: old conflicts replayed during a restart or catch-up do not fire an alert
     interval: 15s
     input_series:
       - {series: 'leasehold_store_conflicts_total{job="leasehold",instance="store-1",kind="two_clients"}', values: 3x8 stale 1x10}
