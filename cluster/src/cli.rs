@@ -132,7 +132,7 @@ enum Command {
     /// Generate man pages.
     Man {
         /// Output directory, such as /usr/local/share/man/man1.
-        #[arg(value_name = "DIRECTORY")]
+        #[arg(value_name = "DIR")]
         folder: PathBuf,
     },
 }

@@ -116,7 +116,7 @@ impl StoreAccess {
     }
 
     /// Who may answer. In plain text nobody has an identity, and none is expected.
-    fn expected(&self) -> ExpectedServer {
+    pub(crate) fn expected(&self) -> ExpectedServer {
         let cluster = self.security.identity().map(|own| own.cluster().to_owned()).unwrap_or_default();
         ExpectedServer::any_store(cluster)
     }

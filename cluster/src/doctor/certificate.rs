@@ -55,7 +55,8 @@ pub(super) fn judge(loaded: &Loaded, wanted: Option<&str>) -> Vec<Verdict> {
         let mut parts = identity.rsplit('/');
         let (name, role) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
         format!(
-            "run `leasehold certs issue --dir AUTHORITY --role {role} --name {name}`, and copy the two new files over `cert` and `key`"
+            "run `leasehold certs issue --dir CA_DIR --role {role} --name {name}` and install the new \
+             files as `cert` and `key`"
         )
     };
     let ends = |secs: i64| match secs {
@@ -65,33 +66,36 @@ pub(super) fn judge(loaded: &Loaded, wanted: Option<&str>) -> Vec<Verdict> {
     let mut verdicts = vec![Verdict::Well(format!("{} {}", loaded.identity, ends(loaded.ends_in_secs)))];
     if let Some(wanted) = wanted.filter(|wanted| *wanted != loaded.identity) {
         verdicts.push(finding(
-            format!("{file} is the certificate of {}, and this node is {wanted}", loaded.identity),
+            format!("{file} is the certificate of {}, but this node is {wanted}", loaded.identity),
             format!("correct `name` or `cert` in the node's file; or {}", issue(wanted)),
         ));
     } else if let Some(why) = &loaded.refused {
-        verdicts.push(finding(format!("other nodes refuse the certificate: {why}"), issue(&loaded.identity)));
+        verdicts.push(finding(format!("other nodes will reject the certificate: {why}"), issue(&loaded.identity)));
     } else if loaded.ends_soon {
         verdicts.push(finding(
             format!("the certificate {}", ends(loaded.ends_in_secs)),
-            format!("run `leasehold certs renew --dir AUTHORITY {file}`, or renew it at the authority and copy it over"),
+            format!("run `leasehold certs renew --dir CA_DIR {file}`, or renew it on the CA's machine and copy it \
+             here"),
         ));
     }
     if loaded.begins_in_secs > 0 {
         verdicts.push(finding(
-            format!("by this machine's clock the certificate is valid only in {}", span(loaded.begins_in_secs)),
-            "set the clock: `timedatectl set-ntp true`. If it is right, renew the certificate on a machine whose clock is, too",
+            format!("according to this machine's clock, the certificate is not valid for another {}", span(loaded.begins_in_secs)),
+            "synchronise the clock: `timedatectl set-ntp true`. If it is correct, fix the clock on the \
+             CA's machine and renew the certificate",
         ));
     }
     if let Some(secs) = loaded.authority_ends_in_secs.filter(|secs| *secs < AUTHORITY_TOLD_BEFORE_SECS) {
         verdicts.push(finding(
-            format!("the authority {}", ends(secs)),
-            "replace it, beginning with `leasehold certs rotate trust --dir AUTHORITY`",
+            format!("the CA certificate {}", ends(secs)),
+            "rotate the CA, starting with `leasehold certs rotate trust --dir CA_DIR`",
         ));
     }
     if loaded.lacks_list {
         verdicts.push(finding(
-            "[tls] has no `crl`, so the node accepts certificates that were revoked",
-            "copy the authority's crl.pem here, name it as `crl` under [tls], and restart the node while the store is in reach",
+            "[tls] has no `crl`, so the node accepts revoked certificates",
+            "copy the CA's crl.pem here, set `crl` under [tls], and restart the node while the store is \
+             reachable",
         ));
     }
     verdicts
@@ -104,9 +108,9 @@ pub(super) fn unusable(error: &TlsError) -> Verdict {
             return Verdict::Unchecked(format!("{error}; run this as root, or as the node's user"));
         }
         TlsError::KeyExposed { path, .. } => format!("run `chmod o= {}`", path.display()),
-        TlsError::KeyMismatch { .. } => "copy both files of one pair over `cert` and `key`".to_owned(),
-        TlsError::Chain { .. } => "copy the authority's ca.pem and crl.pem over `ca` and `crl`".to_owned(),
-        _ => "correct the path under [tls], or copy that file again from where the authority is".to_owned(),
+        TlsError::KeyMismatch { .. } => "install a matching certificate and key as `cert` and `key`".to_owned(),
+        TlsError::Chain { .. } => "install the CA's ca.pem and crl.pem as `ca` and `crl`".to_owned(),
+        _ => "correct the path under [tls], or copy the file again from the CA's machine".to_owned(),
     };
     finding(error.to_string(), remedy)
 }

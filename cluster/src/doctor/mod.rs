@@ -21,16 +21,16 @@ use report::{Check, Report, Verdict};
 /// Arguments of `leasehold doctor`.
 #[derive(Args, Debug)]
 pub(crate) struct DoctorCommand {
-    /// Files of this machine's store node and frontend [default: store.toml and frontend.toml in /etc/leasehold].
+    /// Node files to check [default: store.toml and frontend.toml in /etc/leasehold].
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
     #[command(flatten)]
     store: StoreArguments,
-    /// How to print.
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Table)]
     output: Output,
-    /// For the doctor itself: only measure the disk of this folder.
-    #[arg(long, hide = true, value_name = "FOLDER")]
+    /// Internal: only measure the disk holding this directory.
+    #[arg(long, hide = true, value_name = "DIR")]
     measure_disk: Option<PathBuf>,
 }
 
@@ -52,7 +52,7 @@ pub(crate) fn run(command: &DoctorCommand) -> Result<(), Failure> {
         Ok(access) => runtime.block_on(cluster::examine(&access, &mut report)).err(),
         Err(failure) if files.is_empty() => return Err(failure),
         Err(failure) => {
-            let why = format!("clocks, quorum, versions, pools and ranges need a profile: {failure}");
+            let why = format!("the cluster checks need a profile: {failure}");
             report.add("cluster", Check::Reach, vec![Verdict::Unchecked(why)]);
             // Most machines of nodes have no profile.
             let is_named =
@@ -63,14 +63,15 @@ pub(crate) fn run(command: &DoctorCommand) -> Result<(), Failure> {
     output::print(command.output.whole(&report, Report::text)?)?;
     if let Ok(source @ (ProfileSource::File(_) | ProfileSource::Context(_))) = command.store.source() {
         output::tell(format_args!(
-            "This is the cluster of {source}. Send the commands of the remedies to the same."
+            "Checked the cluster selected by {source}. Run the suggested commands against the same \
+             cluster."
         ));
     }
     match (unasked, report.findings.len()) {
         (Some(failure), _) => Err(failure),
         (None, 0) => Ok(()),
         (None, count) => {
-            Err(Failure::new(ExitKind::NeedsPerson, format!("findings that need a person: {count}")))
+            Err(Failure::new(ExitKind::NeedsPerson, format!("problems found: {count}")))
         }
     }
 }

@@ -116,8 +116,8 @@ impl Report {
         }
         if self.findings.is_empty() {
             lines.push(match self.unchecked.len() {
-                0 => "\nnothing needs a person".to_owned(),
-                count => format!("\nno finding; checks that could not be made: {count}"),
+                0 => "\nno problems found".to_owned(),
+                count => format!("\nincomplete: the checks that ran passed, but {count} could not be run"),
             });
         }
         lines.join("\n").trim_start().to_owned()

@@ -48,7 +48,9 @@ struct Answers {
 pub(super) async fn serve(listener: TcpListener, process: Arc<dyn Watched>) {
     let listener = match tokio::net::TcpListener::from_std(listener) {
         Ok(listener) => listener,
-        Err(error) => return tracing::error!(event = "metrics_not_served", %error, "no metrics are served"),
+        // Log reference: `/metrics`, `/livez` and `/readyz` are unavailable, but the process keeps running. Fix
+        // the reported error and restart it.
+        Err(error) => return tracing::error!(event = "metrics_not_served", %error, "cannot serve metrics"),
     };
     let answers = Arc::new(Answers { process, sheet: Mutex::default() });
     let (mut connections, mut by_age) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
@@ -86,12 +88,12 @@ impl Answers {
         };
         let (status, kind, body): (_, _, Bytes) = match request.uri().path() {
             _ if ![Method::GET, Method::HEAD].contains(request.method()) => {
-                (StatusCode::METHOD_NOT_ALLOWED, PLAIN, "only GET and HEAD are answered\n".into())
+                (StatusCode::METHOD_NOT_ALLOWED, PLAIN, "only GET and HEAD are supported\n".into())
             }
             "/metrics" => (StatusCode::OK, OPEN_METRICS, self.metrics()),
             "/livez" => verdict(self.process.liveness()),
             "/readyz" => verdict(self.process.readiness()),
-            _ => (StatusCode::NOT_FOUND, PLAIN, "there are /metrics, /livez and /readyz\n".into()),
+            _ => (StatusCode::NOT_FOUND, PLAIN, "not found: try /metrics, /livez or /readyz\n".into()),
         };
         let mut response = Response::new(Full::new(body));
         *response.status_mut() = status;

@@ -56,25 +56,25 @@ fn sheet(process: &dyn Watched) -> Sheet {
     let mut sheet = Sheet::default();
     sheet.gauges(
         "build_info",
-        "Always 1; the label has the version of the program",
+        "Always 1, labelled with the version",
         ["version"],
         [([VERSION], 1)],
     );
-    sheet.gauge("ready", "1 if /readyz says yes", process.readiness().is_ok());
+    sheet.gauge("ready", "1 if /readyz reports ready", process.readiness().is_ok());
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    sheet.gauge("time_seconds", "The time of day on this machine", now);
-    sheet.counter("log_lines_lost", "Lines of the log that were left out or not read", logging::lost_lines());
+    sheet.gauge("time_seconds", "Wall-clock time of this machine, in Unix seconds", now);
+    sheet.counter("log_lines_lost", "Log lines dropped by rate limiting or a blocked output", logging::lost_lines());
     process.write(&mut sheet);
     sheet
 }
 
 /// The metrics that both kinds of process have, from their own sources.
 fn write_common(sheet: &mut Sheet, network_version: u64, certificate_until_unix_secs: Option<i64>) {
-    sheet.gauge("network_version", "The version of the network configuration in use", network_version);
+    sheet.gauge("network_version", "Version of the active network configuration; 0 if there is none", network_version);
     let until = certificate_until_unix_secs.map(|secs| ([""; 0], u64::try_from(secs).unwrap_or(0)));
     sheet.gauges(
         "certificate_expiry_timestamp_seconds",
-        "When the certificate of this process expires",
+        "Expiry time of this process's certificate; absent with insecure_loopback",
         [],
         until,
     );

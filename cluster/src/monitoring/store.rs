@@ -31,13 +31,13 @@ impl Watched for Running {
     fn readiness(&self) -> Result<(), String> {
         let raft = self.metrics_now();
         if !raft.is_voter() {
-            Err("this node waits for the other store nodes, or is being sent their data".to_owned())
+            Err("this node is waiting for the other store nodes or receiving their data".to_owned())
         } else if raft.leader.is_none() {
-            Err("no store node leads, as far as this one knows".to_owned())
+            Err("no leader is known".to_owned())
         } else if raft.role == NodeRole::Leader
             && !(*self.leading().borrow() && quorum_margin(&raft).is_some())
         {
-            Err("no majority has confirmed that this node leads".to_owned())
+            Err("this node's leadership is not confirmed by a quorum".to_owned())
         } else {
             Ok(())
         }
@@ -52,25 +52,25 @@ impl Watched for Running {
         let nothing = ClusterFigures::default();
         cluster(sheet, figures.cluster.as_ref().unwrap_or(&nothing));
         let warnings = optional(figures.cluster.as_ref().map(|cluster| cluster.warnings));
-        sheet.gauges("warnings", "Warnings that `leasehold admin status` shows", [], warnings);
+        sheet.gauges("warnings", "Number of warnings in `leasehold admin status`", [], warnings);
     }
 }
 
 fn raft(sheet: &mut Sheet, raft: &NodeMetrics, leads: bool) {
-    sheet.gauge("store_is_leader", "1 on the node that leads", leads);
-    sheet.gauge("store_term", "Raft's term; it grows with each election", raft.term);
-    sheet.gauge("store_last_index", "The last entry in this node's log", raft.last_log.unwrap_or(0));
+    sheet.gauge("store_is_leader", "1 if this node is the leader and has a quorum", leads);
+    sheet.gauge("store_term", "Current Raft term, which increases with each election", raft.term);
+    sheet.gauge("store_last_index", "Index of the last entry in this node's log", raft.last_log.unwrap_or(0));
     sheet.gauge(
         "store_applied_index",
-        "The last entry that this node has applied",
+        "Index of the last entry applied by this node",
         raft.applied.unwrap_or(0),
     );
     let voters = raft.members.iter().filter(|member| member.voter);
     let margin = quorum_margin(raft).unwrap_or(0);
-    sheet.gauge("store_voters", "Store nodes that vote", voters.clone().count());
+    sheet.gauge("store_voters", "Number of voting store nodes", voters.clone().count());
     sheet.gauges(
         "store_quorum_margin",
-        "How many more store nodes may fail",
+        "Additional store node failures that the cluster can tolerate",
         [],
         optional(leads.then_some(margin)),
     );
@@ -81,7 +81,7 @@ fn raft(sheet: &mut Sheet, raft: &NodeMetrics, leads: bool) {
     let lags: std::collections::BTreeMap<&str, u64> = lags.collect();
     sheet.gauges(
         "store_node_lag_entries",
-        "Entries that a node lacks",
+        "Log entries by which a node is behind the leader",
         ["node"],
         lags.into_iter().map(|(n, lag)| ([n], lag)),
     );
@@ -90,54 +90,54 @@ fn raft(sheet: &mut Sheet, raft: &NodeMetrics, leads: bool) {
 fn disk(sheet: &mut Sheet, StoreFigures { disk, surroundings, .. }: &StoreFigures) {
     sheet.histogram(
         "store_disk_write_seconds",
-        "Time until a write of the log is on disk for good",
+        "Time to write and sync the Raft log",
         &disk.writes,
     );
-    sheet.gauge("store_disk_hangs", "1 while a write of the log neither ends nor fails", disk.hangs);
+    sheet.gauge("store_disk_hangs", "1 if a log write has stalled", disk.hangs);
     let (space, history) = (surroundings.space, surroundings.history.as_ref());
     sheet.gauges(
         "store_disk_size_bytes",
-        "The size of the data folder's file system",
+        "Size of the data directory's file system",
         [],
         optional(space.map(|s| s.bytes)),
     );
-    sheet.gauges("store_disk_free_bytes", "What is free of it", [], optional(space.map(|s| s.free_bytes)));
+    sheet.gauges("store_disk_free_bytes", "Free space on the data directory's file system", [], optional(space.map(|s| s.free_bytes)));
     sheet.counters(
         "store_history_changes",
-        "Changes written to the history",
+        "Changes written to the lease history; absent without [history]",
         [],
         optional(history.map(|h| h.written)),
     );
     sheet.gauges(
         "store_history_size_bytes",
-        "The size of the history on disk",
+        "Size of the lease history on disk; absent without [history]",
         [],
         optional(history.map(|h| h.bytes)),
     );
     let failing = optional(history.map(|h| !h.problems.is_empty()));
-    sheet.gauges("store_history_failing", "1 while changes or their lines cannot be written", [], failing);
+    sheet.gauges("store_history_failing", "1 if the lease history or its log cannot be written; absent without [history]", [], failing);
 }
 
 fn machine(sheet: &mut Sheet, counted: &Counters) {
-    sheet.counter("store_updates", "Updates of leases that took effect", counted.updates);
+    sheet.counter("store_updates", "Lease updates applied", counted.updates);
     let refused = UpdateRefusal::NAMED
         .map(|(reason, name)| ([name], counted.refused.get(&reason).copied().unwrap_or(0)));
-    sheet.counters("store_updates_refused", "Updates that were refused", ["reason"], refused);
-    sheet.counter("store_leases_expired", "Leases that ran out", counted.expired);
-    sheet.counter("store_adoptions", "Leases without a record that were adopted", counted.adopted);
+    sheet.counters("store_updates_refused", "Lease updates rejected", ["reason"], refused);
+    sheet.counter("store_leases_expired", "Leases expired", counted.expired);
+    sheet.counter("store_adoptions", "Unknown leases adopted", counted.adopted);
     let conflicts = [
         (["two_clients"], counted.conflicts_two_clients),
         (["two_addresses"], counted.conflicts_two_addresses),
     ];
     sheet.counters(
         "store_conflicts",
-        "One address of two clients, or two addresses of one binding",
+        "Conflicts: two clients with one address, or one binding with two addresses",
         ["kind"],
         conflicts,
     );
     sheet.counter(
         "store_registrations",
-        "Registrations that clients made, extended or ended",
+        "Address registrations created, extended or ended by clients",
         counted.registrations,
     );
 }
@@ -153,32 +153,33 @@ fn cluster(sheet: &mut Sheet, cluster: &ClusterFigures) {
     let open = cluster.free_slots.iter().map(|(name, free)| ([name.as_str()], *free));
     sheet.gauges(
         "pool_free_slots",
-        "Those that nobody has, in a pool that takes new clients",
+        "Unassigned addresses or prefixes, including closed ranges. In pools larger than 65,536, reserved \
+         and registered addresses count as free. Absent if the pool accepts no new clients",
         ["pool"],
         open,
     );
     let closed = pools().map(|(name, pool)| (name, pool.closed));
-    sheet.gauges("pool_closed_slots", "Those in ranges that are closed after a crash", ["pool"], closed);
+    sheet.gauges("pool_closed_slots", "Addresses or prefixes in ranges that are closed after a crash", ["pool"], closed);
     let leases = pools().flat_map(|([name], pool)| {
         let states = pool.leases.iter().filter(|(state, _)| *state != LeaseState::FreeBackup);
         states.map(move |(state, count)| ([name, state.name()], *count))
     });
-    sheet.gauges("pool_leases", "Lease records", ["pool", "state"], leases);
+    sheet.gauges("pool_leases", "Lease records, by state", ["pool", "state"], leases);
     let states = cluster.relationships.iter().flat_map(|relationship| {
         RelationshipState::ALL
             .map(|state| ([relationship.name.as_str(), state.name()], relationship.state == state.name()))
     });
     sheet.gauges(
         "relationship_state",
-        "1 for the state that the relationship is in",
+        "1 for the relationship's current state, 0 for the others",
         ["relationship", "state"],
         states,
     );
     let NameCounts { done, waiting, taken, refused } = cluster.names;
     let names = [(["done"], done), (["waiting"], waiting), (["taken"], taken), (["refused"], refused)];
-    sheet.gauges("names", "Addresses with a name for the DNS", ["state"], names);
+    sheet.gauges("names", "Addresses with a DNS name, by update state", ["state"], names);
     let live = cluster.frontends.iter().map(|frontend| ([frontend.name.as_str()], frontend.is_live));
-    sheet.gauges("partner_live", "1 while the store hears that the frontend serves", ["frontend"], live);
+    sheet.gauges("partner_live", "1 if the frontend is up", ["frontend"], live);
     let drained = cluster.frontends.iter().map(|frontend| ([frontend.name.as_str()], frontend.is_draining));
-    sheet.gauges("partner_draining", "1 while the frontend is drained", ["frontend"], drained);
+    sheet.gauges("partner_draining", "1 if the frontend is drained", ["frontend"], drained);
 }

@@ -12,7 +12,7 @@ pub(super) struct Supervisor {
 
 fn tell(states: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(false, states) {
-        tracing::debug!(%error, "systemd was not told");
+        tracing::debug!(%error, "failed to notify systemd");
     }
 }
 

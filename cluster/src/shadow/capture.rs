@@ -76,7 +76,7 @@ pub(super) fn read(path: &Path, mut take: impl FnMut(Heard) -> bool) -> Result<(
             }
             other => {
                 return Err(format!(
-                    "{}: has frames of the kind {other:?}: capture on Ethernet, or with -i any",
+                    "{}: unsupported link type {other:?}: capture on Ethernet, or with -i any",
                     path.display()
                 ));
             }
@@ -106,7 +106,7 @@ pub(super) fn read(path: &Path, mut take: impl FnMut(Heard) -> bool) -> Result<(
             }
         }
     }
-    take(Heard::End(broken.map(|()| format!("{} breaks off, and is compared up to there", path.display()))));
+    take(Heard::End(broken.map(|()| format!("{} is truncated; comparing the complete packets only", path.display()))));
     Ok(())
 }
 
@@ -114,7 +114,7 @@ pub(super) fn read(path: &Path, mut take: impl FnMut(Heard) -> bool) -> Result<(
 pub(super) fn open(name: &str) -> Result<Socket, String> {
     let index = nix::net::if_::if_nametoindex(name).map_err(|_| format!("there is no interface `{name}`"))?;
     let wrong =
-        |error: std::io::Error| format!("cannot listen on {name}: {error}. It needs root, or CAP_NET_RAW");
+        |error: std::io::Error| format!("cannot capture on {name}: {error}. This requires root or CAP_NET_RAW");
     let socket = Socket::new(Domain::PACKET, Type::DGRAM, None).map_err(wrong)?;
     socket.attach_filter(&filter()).map_err(wrong)?;
     if socket::setsockopt(&socket, sockopt::RcvBufForce, &BUFFER_LEN).is_err() {
@@ -177,7 +177,7 @@ pub(super) fn listen(socket: &Socket, interface: usize, began: Instant, to: &Syn
         ) {
             Ok(message) => message,
             Err(Errno::EINTR | Errno::ENETDOWN) => continue,
-            Err(error) => return drop(to.send(Heard::End(Some(format!("cannot listen any more: {error}"))))),
+            Err(error) => return drop(to.send(Heard::End(Some(format!("capture failed: {error}"))))),
         };
         let count = message.cmsgs().into_iter().flatten().find_map(|control| match control {
             ControlMessageOwned::RxqOvfl(count) => Some(count),

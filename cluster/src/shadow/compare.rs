@@ -26,14 +26,8 @@ pub(super) struct Difference {
     pub(super) live: String,
     pub(super) ours: String,
     pub(super) reason: String,
-}
-
-const FIRST_LEASE: &str = "a first lease is no longer than `mclt`";
-
-impl Difference {
-    pub(super) fn is_expected(&self) -> bool {
-        self.reason.starts_with(FIRST_LEASE)
-    }
+    /// The only cause is that MCLT limits a first lease.
+    pub(super) is_expected: bool,
 }
 
 /// One message, and what is known of how Leasehold came to its answer.
@@ -76,7 +70,7 @@ impl Comparison<'_, '_> {
     ) {
         if live != ours {
             let reason = reason(self);
-            self.found.push(Difference { about: about.into(), live, ours, reason });
+            self.found.push(Difference { about: about.into(), live, ours, reason, is_expected: false });
         }
     }
 
@@ -96,7 +90,7 @@ impl Comparison<'_, '_> {
         };
         self.differ("answer", [live, ours].map(kind), |this| match (live, ours) {
             (_, None) if this.event.reason == "no_link" && this.event.relays.is_empty() => {
-                "no link is named for clients that are heard directly: write --interface NAME=LINK, or --link"
+                "no link is set for directly attached clients: use --interface NAME=LINK or --link"
                     .to_owned()
             }
             (_, None) if this.event.reason == "client_not_allowed" => {
@@ -109,26 +103,26 @@ impl Comparison<'_, '_> {
                     .last()
                     .and_then(|relay| <[u8; 16]>::try_from(&relay.link_address[..]).ok());
                 format!(
-                    "no link has the relay's link-address {}",
+                    "no link matches the relay's link-address {}",
                     std::net::Ipv6Addr::from(said.unwrap_or_default())
                 )
             }
             (_, None) => this.event.text.clone(),
             (None, _) => {
-                format!("nothing in the network keeps the client from being served{}", this.classes())
+                format!("the network file allows this client{}", this.classes())
             }
-            _ => "`rapid_commit` of the link decides".to_owned(),
+            _ => "determined by the link's `rapid_commit`".to_owned(),
         });
         let Some((live, ours)) = live.zip(ours) else { return };
         self.differ("status", [live, ours].map(|answer| status(answer.status)), |_| match ours.status {
-            Some(said) => format!("Leasehold says: {}", said.text.escape_ascii()),
-            None => "Leasehold tells in each IA what it cannot give".to_owned(),
+            Some(said) => format!("Leasehold's status message: {}", said.text.escape_ascii()),
+            None => "Leasehold reports failures inside each IA".to_owned(),
         });
         // Clients read it only in an Advertise.
         if [live.kind, ours.kind] == [ServerMessageKind::Advertise; 2] {
             let preference = [live, ours].map(|answer| answer.preference.unwrap_or(0).to_string());
             self.differ("preference", preference, |this| {
-                format!("`preference` of a class or of the relationship decides{}", this.classes())
+                format!("determined by `preference` in a class or the relationship{}", this.classes())
             });
         }
         let before = self.found.len();
@@ -147,7 +141,7 @@ impl Comparison<'_, '_> {
                 let timers = [live, ours]
                     .map(|timers| format!("{} and {}", lifetime(timers.t1_secs), lifetime(timers.t2_secs)));
                 self.differ("T1 and T2", timers, |_| {
-                    "they are `t1` and `t2` times the shortest preferred lifetime in the answer".to_owned()
+                    "calculated as `t1` and `t2` times the shortest preferred lifetime in the response".to_owned()
                 });
                 break;
             }
@@ -162,8 +156,8 @@ impl Comparison<'_, '_> {
             self.network.pools_at(prefix).find(|pool| pool.range_of(prefix).is_some()),
         ) {
             (Some(_), _) => "reserved for a host".to_owned(),
-            (None, Some(pool)) => format!("of pool {}", pool.name),
-            (None, None) => "of no pool and no host".to_owned(),
+            (None, Some(pool)) => format!("from pool {}", pool.name),
+            (None, None) => "outside all pools and reservations".to_owned(),
         }
     }
 
@@ -176,7 +170,7 @@ impl Comparison<'_, '_> {
         {
             let statuses = ias.map(|ia| status(ia.and_then(|ia| ia.status)));
             return self
-                .differ(about, statuses, |_| "only leases of a pool or a host are on record".to_owned());
+                .differ(about, statuses, |_| "Leasehold records only leases from pools and host reservations".to_owned());
         }
         let sources = [&live, &ours]
             .map(|leases| leases.iter().map(|(prefix, _)| self.source(*prefix)).collect::<BTreeSet<_>>());
@@ -209,12 +203,12 @@ impl Comparison<'_, '_> {
                     .filter(|why| !why.is_empty());
                 let [live, ours] = sources.map(|all| Vec::from_iter(all).join(" and "));
                 let live = if live.is_empty() {
-                    "the live server gives none".to_owned()
+                    "the live server assigns none".to_owned()
                 } else {
                     format!("the live server's is {live}")
                 };
                 let ours = if ours.is_empty() {
-                    refusal.unwrap_or("Leasehold gives none").to_owned()
+                    refusal.unwrap_or("Leasehold assigns none").to_owned()
                 } else {
                     format!("Leasehold's is {ours}")
                 };
@@ -235,7 +229,7 @@ impl Comparison<'_, '_> {
         });
         self.differ("excluded prefix", excluded, |this| {
             format!(
-                "it follows from `exclude_length` and `exclude_subnet`; the prefix is {}",
+                "determined by `exclude_length` and `exclude_subnet`; the prefix is {}",
                 this.source(prefix)
             )
         });
@@ -249,32 +243,35 @@ impl Comparison<'_, '_> {
                     lifetime(lease.valid_secs)
                 )
             });
-            self.differ(format!("lifetimes of the {about}"), times, |this| {
-                this.why_lifetimes(prefix, live, ours)
-            });
+            let (reason, is_expected) = self.why_lifetimes(prefix, live, ours);
+            let [live, ours] = times;
+            self.found.push(Difference { about: format!("lifetimes of the {about}"), live, ours, reason, is_expected });
         }
     }
 
-    fn why_lifetimes(&self, prefix: Prefix, live: &IaLease<'_>, ours: &IaLease<'_>) -> String {
+    /// Why the lifetimes differ, and whether that is expected.
+    fn why_lifetimes(&self, prefix: Prefix, live: &IaLease<'_>, ours: &IaLease<'_>) -> (String, bool) {
         let pool =
             self.network.pools_at(prefix).next().filter(|_| self.machine.reservation(prefix).is_none());
         let Some(pool) = pool else {
-            return format!("a fixed lease has those of its host, or of its pool or link{}", self.classes());
+            return (format!("a fixed lease uses the lifetimes of its host, pool or link{}", self.classes()), false);
         };
         let (name, lacks) = (&pool.name, live.valid_secs.abs_diff(ours.valid_secs));
-        if ours.valid_secs == pool.mclt.to_wire()
-            && (ours.valid_secs < live.valid_secs || pool.mclt != pool.valid)
-        {
-            format!("{FIRST_LEASE} of pool {name}; the first renewal has the whole lifetime")
+        let is_first_lease = ours.valid_secs == pool.mclt.to_wire()
+            && (ours.valid_secs < live.valid_secs || pool.mclt != pool.valid);
+        let reason = if is_first_lease {
+            format!("the first lease is limited to the `mclt` of pool {name}; the first renewal gets the full lifetime")
         } else if lacks > 0
             && live.preferred_secs.abs_diff(ours.preferred_secs).abs_diff(lacks) <= 1
             && lacks < ours.valid_secs / 2
         {
             format!(
-                "one server tells what is left of the lease, as by `cache_threshold`, or pool {name} has other lifetimes"
+                "one server returned the remaining lifetime (see `cache_threshold`), or pool {name} has \
+                 different lifetimes"
             )
         } else {
-            format!("they are those of pool {name}, unless a class has its own{}", self.classes())
-        }
+            format!("determined by pool {name}, unless a class overrides them{}", self.classes())
+        };
+        (reason, is_first_lease)
     }
 }

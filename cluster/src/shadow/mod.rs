@@ -49,24 +49,24 @@ const LEARNT_MAX: usize = 500_000;
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("from").args(["interface", "read"]).required(true)))]
 pub struct ShadowCommand {
-    /// The network file.
+    /// Network file to compare with the live server.
     network: PathBuf,
-    /// Listen on this interface of the live server; with the link of its direct clients, if it has any. May be repeated.
+    /// Capture on this interface of the live server. LINK is the link of its directly attached clients. May be repeated.
     #[arg(long, value_name = "NAME[=LINK]")]
     interface: Vec<String>,
-    /// Read a file of tcpdump or Wireshark instead.
+    /// Read a pcap or pcapng file instead of capturing.
     #[arg(long, value_name = "FILE")]
     read: Option<PathBuf>,
-    /// The link of the direct clients in that file.
+    /// Link of the directly attached clients in the capture file.
     #[arg(long, requires = "read", conflicts_with = "interface")]
     link: Option<String>,
-    /// Hosts beside those of the network file, as `admin hosts import` takes them.
+    /// Additional host reservations, in the CSV format of `admin hosts import`.
     #[arg(long, value_name = "FILE")]
     hosts: Option<PathBuf>,
-    /// Listen for this long, as 10m [default: until Ctrl-C].
-    #[arg(long, value_name = "SPAN", value_parser = parse_span, conflicts_with = "read")]
+    /// Capture for this long, for example 10m [default: until Ctrl-C].
+    #[arg(long, value_name = "DURATION", value_parser = parse_span, conflicts_with = "read")]
     duration: Option<Duration>,
-    /// How to print.
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Table)]
     output: Output,
 }
@@ -162,7 +162,7 @@ impl Shadow {
         }
         std::thread::spawn(move || signals.wait().map(|_| to.send(Heard::End(None))));
         self.is_live = true;
-        output::tell("Listening. Nothing is answered. Ctrl-C ends it, and prints the counts.");
+        output::tell("Listening without responding. Press Ctrl-C to stop and print a summary.");
         while duration.is_none_or(|duration| began.elapsed() < duration) {
             match heard.recv_timeout(Duration::from_millis(200)).map(|heard| self.take(heard)) {
                 Ok(true) => {}
@@ -248,9 +248,9 @@ impl Shadow {
                 .server_duids
                 .first()
                 .filter(|duid| !duid.is_empty())
-                .map_or("one of its own".to_owned(), |duid| hex(duid));
+                .map_or("a generated DUID".to_owned(), |duid| hex(duid));
             comparison.differ("server DUID", [hex(server), ours], |_| {
-                "clients renew only with the server that they know: write `server_duid`".to_owned()
+                "clients renew with the DUID of their current server: set `server_duid`".to_owned()
             });
         }
         let found = comparison.found;
@@ -258,7 +258,7 @@ impl Shadow {
         self.tally.answered += u64::from(live.is_some());
         self.tally.alike += u64::from(found.is_empty());
         self.tally.only_expected +=
-            u64::from(!found.is_empty() && found.iter().all(compare::Difference::is_expected));
+            u64::from(!found.is_empty() && found.iter().all(|difference| difference.is_expected));
         let who = if event.duid.is_empty() { client.to_string() } else { hex(&event.duid) };
         for difference in found {
             let kind = if event.message.is_empty() { "message" } else { &event.message };

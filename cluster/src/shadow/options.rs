@@ -79,25 +79,25 @@ impl Comparison<'_, '_> {
         let is_asked = self.message.is_some_and(|message| message.oro.contains(code));
         match self.place(code) {
             _ if self.event.options_left_out.contains(&code.into()) => {
-                "the answer would be longer than `answer_octets`".to_owned()
+                "the response would exceed `answer_octets`".to_owned()
             }
             _ if code == opt::CLIENT_FQDN && !is_asked => {
-                "only a client that asks for it is told its name (RFC 4704)".to_owned()
+                "the name is sent only to clients that request it (RFC 4704)".to_owned()
             }
             _ if code == opt::CLIENT_FQDN => {
-                "the name follows from [names] or the host, and the flags from `update`".to_owned()
+                "the name comes from [names] or the host reservation, and the flags from `update`".to_owned()
             }
-            _ if code == opt::IA_TA => "temporary addresses are obsolete, and are not leased".to_owned(),
-            Some(place) if !ours.is_empty() => format!("it comes from {place}{}", self.classes()),
+            _ if code == opt::IA_TA => "temporary addresses are obsolete and not supported".to_owned(),
+            Some(place) if !ours.is_empty() => format!("configured in {place}{}", self.classes()),
             Some(place) if !is_asked => {
-                format!("the client does not ask for it, and {place} has no `force` for it")
+                format!("the client did not request it, and {place} does not `force` it")
             }
-            Some(_) => "it does not belong into the answer to such a message".to_owned(),
+            Some(_) => "not allowed in the response to this message type".to_owned(),
             None if ours.is_empty() => format!(
-                "neither [options] nor the client's link, pool, classes or host have it{}",
+                "not configured in [options] or for the client's link, pool, classes or host{}",
                 self.classes()
             ),
-            None => "the protocol, a relay, or a pool of the client's other leases gives it".to_owned(),
+            None => "added by the protocol, a relay, or the pool of another of the client's leases".to_owned(),
         }
     }
 
@@ -115,7 +115,7 @@ impl Comparison<'_, '_> {
             .find(|pool| has(&pool.options) && leased().any(|lease| lease.pool == pool.name));
         let link = network.link_named(&event.link).filter(|link| has(&link.options));
         let places = [
-            host.map(|_| "the client's host".to_owned()),
+            host.map(|_| "the client's host reservation".to_owned()),
             class.map(|class| format!("class {}", class.name)),
             pool.map(|pool| format!("pool {}", pool.name)),
             link.map(|link| format!("link {}", link.name)),

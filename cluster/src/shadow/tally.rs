@@ -63,7 +63,7 @@ impl Tally {
         [message, link, client]: [&str; 3],
         difference: Difference,
     ) -> Option<&Kind> {
-        let Difference { about, live, ours, reason } = difference;
+        let Difference { about, live, ours, reason, .. } = difference;
         let key = [message.to_owned(), link.to_owned(), about, reason];
         if let Some(at) = self.places.get(&key) {
             self.differences[*at].count += 1;
@@ -96,24 +96,25 @@ impl Tally {
         let mut lines: Vec<String> =
             self.differences.iter().map(|kind| format!("{:>8}  {}", kind.count, kind.line())).collect();
         let notes = [
-            (self.others, "differences are of further kinds"),
-            (self.only_expected, "messages differ only by a first lease's `mclt`, which is as expected"),
+            (self.others, "more differences of other kinds"),
+            (self.only_expected, "messages differ only because `mclt` limits the first lease, which is expected"),
             (
                 if self.answered == 0 { self.compared } else { 0 },
-                "messages, and not one answer: are both directions heard?",
+                "messages but no responses were captured: check that the capture covers both directions",
             ),
-            (self.unfinished, "messages still waited for the live server's answer, and are not compared"),
-            (self.lone_answers, "answers were to messages that were not heard, or were answered before"),
+            (self.unfinished, "messages were not compared because the live server had not responded yet"),
+            (self.lone_answers, "responses were duplicates or matched no captured message"),
             (
                 self.missed_packets,
-                "packets were dropped, cut off or fragments: the live server may have answered more than it seems",
+                "packets were dropped, truncated or fragmented: some of the live server's responses may \
+                 be missing",
             ),
         ];
         lines.extend(
             notes.iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!("{count:>8}  {what}")),
         );
         lines.push(format!(
-            "{} messages compared: {} answered alike, {} not.",
+            "{} messages compared: {} same, {} different.",
             self.compared,
             self.alike,
             self.compared - self.alike

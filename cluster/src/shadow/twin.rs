@@ -80,7 +80,7 @@ impl Twin {
         }];
         leasehold_proto::network::complete(&mut network, None);
         let mut key = [0; 16];
-        getrandom::fill(&mut key).map_err(|error| format!("no random numbers: {error}"))?;
+        getrandom::fill(&mut key).map_err(|error| format!("cannot get random numbers: {error}"))?;
         let frontend = FrontendId::new(NAME).map_err(|error| error.to_string())?;
         let mut twin = Self {
             machine: Machine::default(),
@@ -102,7 +102,7 @@ impl Twin {
         let outcome =
             twin.apply(Command::ApplyNetwork { expected_version: 0, network: Box::new(network), about });
         let network =
-            twin.machine.network().cloned().ok_or_else(|| format!("the network is refused: {outcome:?}"))?;
+            twin.machine.network().cloned().ok_or_else(|| format!("the network configuration was rejected: {outcome:?}"))?;
         for piece in hosts.chunks(HOSTS_AT_ONCE) {
             let Some(Outcome::Hosts(results)) =
                 twin.apply(Command::PutHosts { hosts: piece.to_vec(), replace: false })
@@ -111,7 +111,7 @@ impl Twin {
             };
             for (host, result) in piece.iter().zip(results).filter(|(_, result)| !result.refusal.is_empty()) {
                 crate::output::tell(format_args!(
-                    "warning: host {} is left out: {}",
+                    "warning: skipping host {}: {}",
                     host.name, result.refusal
                 ));
             }

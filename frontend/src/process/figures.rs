@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use leasehold_proto::histogram::Histogram;
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::v1::{FrontendActivity, ProcessInfo};
+use leasehold_proto::v1::{FrontendActivity, ProcessInfo, Warning, WarningCode};
 
 use crate::engine::budget::SurvivalBudget;
 use crate::engine::leases::LeasesStatus;
@@ -43,8 +43,9 @@ pub struct FrontendFigures {
 impl FrontendFigures {
     /// What heartbeats carry to the store: a few figures for `leasehold top`, and problems for `admin status`.
     pub(super) fn report(&self) -> ProcessInfo {
-        let problems = self.crowded_links().into_iter().collect();
-        ProcessInfo { activity: Some(self.activity()), problems, ..ProcessInfo::default() }
+        let mut report = ProcessInfo { activity: Some(self.activity()), ..ProcessInfo::default() };
+        report.add_problems(self.crowded_links().map(|text| Warning::new(WarningCode::LinkLimit, text)));
+        report
     }
 
     /// Names only the fullest link, since the store takes few problems of one process.

@@ -181,9 +181,9 @@ async fn exchange(
             && Instant::now() >= process_due
         {
             process_due = Instant::now() + PROCESS_TOLD_EACH;
-            let v1::ProcessInfo { activity, problems, .. } = report.borrow().clone();
+            let v1::ProcessInfo { activity, coded_problems, .. } = report.borrow().clone();
             let own = v1::ProcessInfo { activity, ..v1::ProcessInfo::own(&security) };
-            heartbeat.process.insert(own).problems.extend(problems);
+            heartbeat.process.insert(own).add_problems(coded_problems);
         }
         raw
     });

@@ -25,7 +25,7 @@ use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::Service;
 
-use super::error::{ConnectError, TlsError, explain_io};
+use super::error::{ConnectError, TlsError};
 use super::listen::is_loopback;
 use super::live::Chain;
 use super::stream::{PeerStream, StreamHandle};
@@ -168,7 +168,7 @@ pub(super) async fn handshake(
     stream: TcpStream,
     peer: SocketAddr,
 ) -> Result<TlsStream<TcpStream>, ConnectError> {
-    let failed = |error: &io::Error| ConnectError::Handshake { address: peer, reason: explain_io(error) };
+    let failed = |error: &io::Error| ConnectError::handshake(peer, error);
     // The name is not used to verify the server (see `verify`), and TLS never sends an address as a name.
     let mut stream =
         connector.connect(ServerName::IpAddress(peer.ip().into()), stream).await.map_err(|e| failed(&e))?;

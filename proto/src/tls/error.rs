@@ -149,10 +149,25 @@ pub enum ConnectError {
         address: SocketAddr,
         /// The reason, as text.
         reason: String,
+        /// The peer does not use TLS, or is not the expected node.
+        is_wrong_server: bool,
     },
     /// Our own TLS set-up failed.
     #[error(transparent)]
     Setup(#[from] TlsError),
+}
+
+impl ConnectError {
+    pub(super) fn handshake(address: SocketAddr, error: &io::Error) -> Self {
+        let is_wrong_server = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+            Some(rustls::Error::InvalidMessage(_)) => true,
+            Some(rustls::Error::InvalidCertificate(CertificateError::Other(other))) => {
+                matches!(other.0.downcast_ref(), Some(IdentityError::UnexpectedServer { .. }))
+            }
+            _ => false,
+        };
+        Self::Handshake { address, reason: explain_io(error), is_wrong_server }
+    }
 }
 
 /// An I/O error of a TLS stream in words.

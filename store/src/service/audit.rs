@@ -35,7 +35,7 @@ fn call_name(uri: &http::Uri) -> Option<&str> {
 pub(super) fn name_call(mut request: http::Request<tonic::body::Body>) -> http::Request<tonic::body::Body> {
     let uri = request.uri().clone();
     if let Some(call) = call_name(&uri).filter(|call| !call.starts_with("Raft/")) {
-        tracing::debug!(call, "a call has come");
+        tracing::debug!(call, "request received");
         request.extensions_mut().insert(Path(uri));
     }
     request
@@ -115,6 +115,8 @@ fn record_of<T>(request: &Request<T>, subject: &str) -> AuditRecord {
 fn log(record: &AuditRecord) {
     let AuditRecord { call, subject, role, name, certificate, from, result, reason, .. } = record;
     if result == "denied" {
+        // Log reference: The caller's role does not allow the request. Issue a certificate with another role, or
+        // revoke the certificate if the caller is unknown.
         tracing::warn!(
             event = "call_denied",
             call,
@@ -122,7 +124,7 @@ fn log(record: &AuditRecord) {
             name,
             certificate,
             from,
-            "a role does not allow a call"
+            "request denied: the caller's role does not allow it"
         );
     } else {
         tracing::info!(
@@ -135,7 +137,7 @@ fn log(record: &AuditRecord) {
             from,
             result,
             reason,
-            "a call has ended"
+            "request completed"
         );
     }
 }
@@ -170,7 +172,7 @@ pub(super) struct Audited {
 pub(super) fn by(caller: &Caller) -> String {
     match caller.identity() {
         Some(identity) => format!("by {}", identity.name()),
-        None => "by somebody on the store's own host".to_owned(),
+        None => "by an unauthenticated local user".to_owned(),
     }
 }
 

@@ -71,7 +71,7 @@ pub enum StartError {
         detail: String,
     },
     /// The export from which the cluster is to be founded cannot be used.
-    #[error("the cluster cannot be founded from its export: {0}")]
+    #[error("cannot restore the cluster: {0}")]
     Export(#[from] ExportError),
     /// The keys for DNS updates cannot be read.
     #[error(transparent)]
@@ -83,7 +83,7 @@ pub enum StartError {
     #[error(transparent)]
     Raft(#[from] raft::StartError),
     /// The gRPC service descriptors built into this program cannot be read.
-    #[error("the gRPC services cannot be described: {0}")]
+    #[error("cannot set up gRPC reflection: {0}")]
     Descriptors(String),
 }
 
@@ -92,10 +92,12 @@ impl StartError {
     pub(super) fn listen(address: SocketAddr, error: &io::Error) -> Self {
         let remedy = match error.kind() {
             io::ErrorKind::AddrInUse => {
-                "another process listens there: stop it (`ss -ltnp` names it), or choose another port for `listen`"
+                "the port is in use: stop the other process (find it with `ss -ltnp`), or choose another \
+                 port for `listen`"
             }
             io::ErrorKind::AddrNotAvailable => {
-                "no interface of this machine has that address: correct `listen`, or write [::] for all"
+                "no interface of this machine has that address: correct `listen`, or use [::] for all \
+                 addresses"
             }
             io::ErrorKind::PermissionDenied => {
                 "ports below 1024 need CAP_NET_BIND_SERVICE: choose a higher one for `listen`"

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_proto::tls::Security;
-use leasehold_proto::v1::{self, ProcessInfo};
+use leasehold_proto::v1::{self, ProcessInfo, Warning, WarningCode};
 use leasehold_proto::words::FrontendId;
 use tokio::sync::watch;
 
@@ -135,17 +135,19 @@ impl Looker {
         let mut process = ProcessInfo::own(&self.security);
         if let Some(space) = space.filter(|space| space.is_nearly_full()) {
             let free_mib = space.free_bytes >> 20;
-            process
-                .problems
-                .push(format!("the disk of the data folder has {free_mib} MiB left: free space there"));
+            let text = format!("the disk holding the data directory has only {free_mib} MiB left: free up space");
+process.add_problems([Warning::new(WarningCode::DiskFull, text)]);
         }
         if self.node.disk().usual > self.write_allowed {
-            process.problems.push(format!(
-                "the disk of the data folder is slow: a write takes more than {} ms. Give it a faster disk, or one of its own",
+            let text = format!(
+                "the disk holding the data directory is slow: writes take more than {} ms. Use a faster \
+                 or dedicated disk",
                 self.write_allowed.as_millis()
-            ));
+            );
+process.add_problems([Warning::new(WarningCode::DiskSlow, text)]);
         }
-        process.problems.extend(history.iter().flat_map(|history| history.problems.clone()));
+        let failures = history.iter().flat_map(|history| history.problems.clone());
+process.add_problems(failures.map(|text| Warning::new(WarningCode::HistoryFailing, text)));
         self.node.set_process(process);
         let certificate_until_unix_secs = self.security.material().map(|own| own.not_after_unix_secs());
         Surroundings { space, certificate_until_unix_secs, history }

@@ -43,7 +43,8 @@ pub(super) fn read_export(file: &Path, cluster: &str) -> Result<Export, ExportEr
     let export = export::read(file)?;
     if export.header.cluster != cluster {
         let detail = format!(
-            "this is the export of cluster `{}`, and this node is configured for `{cluster}`: correct the configuration, or take the right file",
+            "the file is from cluster `{}`, but this node is configured for `{cluster}`: correct the node \
+             file, or use another export",
             export.header.cluster
         );
         return Err(ExportError::Damaged { path: file.to_owned(), detail });
@@ -61,7 +62,8 @@ pub(super) async fn found(
     let is_restoring = lock(replica).machine.is_restoring();
     match restore {
         None if is_restoring => Err(FoundingError::Fatal(
-            "this cluster was being founded from an export, which broke off: start this node with --restore FILE as before, or begin with empty data folders"
+            "a restore was interrupted: start this node with the same --restore FILE, or start over with \
+             empty data directories"
                 .to_owned(),
         )),
         None => found_blank(node, cluster).await,
@@ -73,7 +75,7 @@ pub(super) async fn found(
 }
 
 fn unusable(why: &dyn std::fmt::Display) -> FoundingError {
-    FoundingError::Fatal(format!("the cluster cannot be founded from its export: {why}"))
+    FoundingError::Fatal(format!("cannot restore the cluster: {why}"))
 }
 
 async fn found_blank(node: &RaftNode<Replica>, cluster: &str) -> Result<(), FoundingError> {
@@ -82,7 +84,7 @@ async fn found_blank(node: &RaftNode<Replica>, cluster: &str) -> Result<(), Foun
     if propose(node, Command::Found(found)).await != Some(Outcome::Founded) {
         return Err(FoundingError::Retry);
     }
-    tracing::info!(event = "cluster_founded", cluster = %cluster, "the cluster is founded");
+    tracing::info!(event = "cluster_founded", cluster = %cluster, "cluster bootstrapped");
     Ok(())
 }
 
@@ -90,7 +92,7 @@ fn random_octets<const N: usize>() -> Result<[u8; N], FoundingError> {
     let mut octets = [0; N];
     getrandom::fill(&mut octets).map_err(|error| {
         FoundingError::Fatal(format!(
-            "the system gives no random numbers, and the cluster cannot be founded without: {error}"
+            "cannot get random numbers to bootstrap the cluster: {error}"
         ))
     })?;
     Ok(octets)
@@ -107,7 +109,7 @@ async fn found_from(
     let seed = <[u8; 16]>::try_from(header.server_duid_seed.as_slice());
     let incarnation = u16::try_from(header.incarnation.saturating_add(1));
     let (Ok(server_duid_seed), Ok(incarnation)) = (seed, incarnation) else {
-        return Err(unusable(&"its header makes no sense; take another node's export"));
+        return Err(unusable(&"invalid header; use another node's export"));
     };
     let total = rows.len();
     for (place, rows) in pieces(rows).into_iter().enumerate() {
@@ -129,28 +131,37 @@ async fn found_from(
     let not_held: Vec<&str> = replica.machine.pools_ahead().collect();
     let held_for = replica.machine.grants_held_until().saturating_since(replica.machine.time());
     if without_waiting {
+        // Log reference: The cluster was restored with `--without-waiting`, so an address may be assigned twice.
+        // Watch `leasehold admin conflicts`.
         tracing::warn!(
             event = "restored_without_waiting",
             rows = total,
             incarnation,
-            "founded anew, and ranges are granted at once: an operator's override"
+            "cluster restored with --without-waiting: new clients are served immediately, and an address \
+             may be assigned twice"
         );
     } else if replica.machine.grants_held_until() == ClusterTime::NEVER {
+        // Log reference: The cluster was restored, and new leases are suspended indefinitely because a pool has
+        // unlimited autonomy or lifetimes. Restore again with `--same-network` or `--without-waiting`.
         tracing::warn!(
             event = "restored_held_for_ever",
             rows = total,
             incarnation,
             ?not_held,
-            "founded anew; a pool has unlimited autonomy or lifetimes, so without an override ranges are granted only in the pools that are not held"
+            "cluster restored, but new leases are suspended indefinitely because a pool has unlimited \
+             autonomy or lifetimes; only the pools in `not_held` serve new clients"
         );
     } else {
+        // Log reference: The cluster was restored. New leases are suspended for `held_for_secs`, except in the
+        // pools listed in `not_held`. See docs/guides/recovery.md.
         tracing::warn!(
             event = "restored",
             rows = total,
             incarnation,
             held_for_secs = held_for.as_secs(),
             ?not_held,
-            "founded anew; known leases are renewed, ranges are granted once the old cluster's promises are over"
+            "cluster restored: known leases can be renewed, but new leases are suspended until the old \
+             cluster's leases have expired"
         );
     }
     Ok(())

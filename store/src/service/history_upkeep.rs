@@ -38,7 +38,7 @@ pub(super) async fn fill_gaps(history: Arc<History>, own: RaftNode<Replica>, con
         for node in &own.others() {
             for gap in history.wanted(clock::unix_ms()) {
                 if let Err(error) = fetch(&history, node, &connector, gap).await {
-                    tracing::debug!(node = node.name, %error, "no history was fetched");
+                    tracing::debug!(node = node.name, %error, "failed to fetch lease history");
                     break;
                 }
             }
@@ -79,7 +79,7 @@ async fn fetch(
             tracing::info!(
                 event = "history_fetched",
                 changes = fetched,
-                "{} has sent history that this node lacked",
+                "fetched missing lease history from {}",
                 node.name
             );
             return Ok(());
@@ -104,7 +104,9 @@ pub(super) async fn drop_old_days(history: Arc<History>) {
     loop {
         let dropping = Arc::clone(&history);
         if let Ok(Err(error)) = spawn_blocking(move || dropping.drop_old(clock::unix_ms())).await {
-            tracing::warn!(event = "history_not_dropped", %error, "old days of the history stay on disk for now");
+            // Log reference: Lease history older than `keep` could not be deleted. Check the disk and the
+            // permissions of the history directory.
+            tracing::warn!(event = "history_not_dropped", %error, "failed to delete expired lease history; will retry");
         }
         sleep(DROP_EACH).await;
     }

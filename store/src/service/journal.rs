@@ -14,9 +14,12 @@ impl Replica {
 
     pub(super) fn note(&mut self, JournalEvent { at, subject, what, reason, is_alarm }: JournalEvent) {
         if is_alarm {
-            tracing::warn!(event = "alarm", subject, what, reason, "a state, or an operator's act");
+            // Log reference: A cluster event needs attention. `what` identifies it, for example
+            // COMMUNICATIONS-INTERRUPTED, PARTNER-DOWN, LINK-DOWN, a full pool or an operator override. Run
+            // `leasehold admin status --check` to see whether the problem persists.
+            tracing::warn!(event = "alarm", subject, what, reason, "cluster event needs attention");
         } else {
-            tracing::info!(event = "state_changed", subject, what, reason, "a state, or an operator's act");
+            tracing::info!(event = "state_changed", subject, what, reason, "cluster event");
         }
         if self.unnoted.len() == EVENTS_MAX {
             self.unnoted.pop_front();

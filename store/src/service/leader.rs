@@ -130,7 +130,7 @@ impl Leader {
                 }
             }
             if leads && led.is_none() && self.take_over(now.term).await? {
-                tracing::info!(event = "leading", term = now.term, "this node leads the store");
+                tracing::info!(event = "leading", term = now.term, "this node is now the leader");
                 led = Some(now.term);
                 self.leading.send_replace(true);
             }
@@ -157,7 +157,7 @@ impl Leader {
             event = "following",
             term = now.term,
             leader = address.as_deref().unwrap_or("nobody"),
-            "this node follows"
+            "this node is now a follower"
         );
         lock(&self.replica).follow(address);
         self.leading.send_replace(false);
@@ -277,7 +277,8 @@ impl Leader {
             self.format = FORMAT_VERSION;
             tracing::info!(
                 event = "upgrade_complete",
-                "all store nodes run this release: from now on, none can go back to an older one"
+                "all store nodes run this release: the data format is upgraded and downgrading is no \
+                 longer possible"
             );
         }
     }

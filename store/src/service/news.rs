@@ -16,7 +16,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(360);
 pub(super) fn place_among(places: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Status> {
     Arc::clone(places)
         .try_acquire_owned()
-        .map_err(|_| Status::resource_exhausted("this node serves too many streams: ask another one"))
+        .map_err(|_| Status::resource_exhausted("too many open streams on this node: try another node"))
 }
 
 /// Whether the caller is still there.
@@ -31,9 +31,9 @@ pub(super) fn need_current(node: &RaftNode<Replica>, stale: bool) -> Result<(), 
         && (raft.role != NodeRole::Leader || raft.hears_majority())
         && raft.applied.unwrap_or(0) + BEHIND_MAX >= raft.last_log.unwrap_or(0);
     if lock(node.holder()).machine.cluster().is_none() {
-        Err(Status::unavailable("it belongs to no cluster yet"))
+        Err(Status::unavailable("this node has not joined a cluster yet"))
     } else if !stale && !is_current {
-        Err(Status::unavailable("it hears no leader, or is behind"))
+        Err(Status::unavailable("this node has no leader or is lagging"))
     } else {
         Ok(())
     }
@@ -42,7 +42,7 @@ pub(super) fn need_current(node: &RaftNode<Replica>, stale: bool) -> Result<(), 
 /// As [`need_current`]. And a node without a network must not say that there are no leases.
 pub(super) fn need_news(node: &RaftNode<Replica>, stale: bool) -> Result<(), Status> {
     if lock(node.holder()).machine.network().is_none() {
-        return Err(Status::unavailable("it has no network yet"));
+        return Err(Status::unavailable("there is no network configuration yet"));
     }
     need_current(node, stale)
 }

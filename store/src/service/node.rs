@@ -126,10 +126,12 @@ impl StoreProcess {
         node.set_process(ProcessInfo::own(&security));
 
         if config.restore.is_some() && lock(&replica).machine.cluster().is_some() {
+            // Log reference: `--restore` was ignored because the data directory is not empty. Remove the flag, or,
+            // to restore, empty the data directories of all nodes first.
             tracing::warn!(
                 event = "restore_passed_over",
-                "--restore is passed over: the data folder belongs to a cluster already, and this node goes on with that. To \
-                 found the cluster anew, stop all nodes and give them empty data folders"
+                "--restore ignored: the data directory already belongs to a cluster. To restore, stop all \
+                 nodes and empty their data directories first"
             );
         }
         let (commands, waiting) = mpsc::channel(ADMIN_QUEUE);
@@ -228,7 +230,9 @@ async fn bind(address: SocketAddr) -> Result<TcpListener, StartError> {
         if !said {
             said = true;
             let secs = PREDECESSOR_GOES.as_secs();
-            tracing::warn!(event = "port_in_use", %address, "another process listens here: waiting {secs} s for it to end");
+            // Log reference: Another process is using the port, and this one waits up to ten seconds for it. This
+            // is normal just after `kill -9`. Otherwise stop the other process or choose another port.
+            tracing::warn!(event = "port_in_use", %address, "the port is in use: waiting up to {secs} s for it to be released");
         }
         tokio::time::sleep(PREDECESSOR_POLL).await;
     }
@@ -252,13 +256,17 @@ fn raise_file_limit() {
     let raised = getrlimit(Resource::RLIMIT_NOFILE)
         .and_then(|(_, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard, hard).map(|()| hard));
     match raised {
+        // Log reference: The open file limit is below 4096. Raise it with `LimitNOFILE=` or `ulimit -n`.
         Ok(files) if files < FILES_NEEDED => tracing::warn!(
             event = "file_limit_low",
-            "this process may have {files} files open, {FILES_NEEDED} are needed: raise the limit (LimitNOFILE= of systemd, ulimit -n)"
+            "the open file limit is {files}, but {FILES_NEEDED} are needed: raise it with LimitNOFILE= \
+             (systemd) or ulimit -n"
         ),
         Ok(_) => {}
         Err(error) => {
-            tracing::warn!(event = "file_limit_unknown", %error, "the limit on open files stays as it is")
+            // Log reference: The node could not read or raise its open file limit. Make sure that it is at least
+            // 4096.
+            tracing::warn!(event = "file_limit_unknown", %error, "cannot raise the open file limit")
         }
     }
 }
@@ -271,8 +279,8 @@ async fn serve(
 ) {
     let served = router.serve_with_incoming_shutdown(incoming, stop.clone().cancelled_owned()).await;
     if !stop.is_cancelled() {
-        let detail = served.err().map_or_else(|| "the listener ended".to_owned(), |error| error.to_string());
-        end(&ended, StopReason::Failed(format!("the gRPC server ended: {detail}")));
+        let detail = served.err().map_or_else(|| "the listener closed".to_owned(), |error| error.to_string());
+        end(&ended, StopReason::Failed(format!("the gRPC server stopped: {detail}")));
     }
 }
 

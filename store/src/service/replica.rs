@@ -307,11 +307,13 @@ impl Replica {
             return;
         }
         let commands = self.proposals.len();
+        // Log reference: The commit queue is full. Frontends resend the dropped updates. Check the store nodes'
+        // disks and the network between them.
         tracing::warn!(
             event = "commits_overflow",
             commands,
             bytes,
-            "too much waits to be committed: frontends are to send it again"
+            "the commit queue is full: dropping updates, which frontends will resend"
         );
         for (token, _) in std::mem::take(&mut self.proposals) {
             self.hub.proposed(clock::now(), token, Err(()), &self.machine);
@@ -336,10 +338,12 @@ impl Replica {
                     Put::Pause => self.hub.pause(id, true),
                     Put::Lost { slow } => {
                         if slow {
+                            // Log reference: A frontend was disconnected for reading too slowly, and will
+                            // reconnect. If this repeats, check its load and its network connection.
                             tracing::warn!(
                                 event = "frontend_too_slow",
                                 connection = id.0,
-                                "a frontend reads its stream too slowly: disconnected"
+                                "disconnected a frontend that was reading too slowly"
                             );
                         }
                         self.connections.remove(&id);
@@ -364,7 +368,7 @@ impl Replicated for Replica {
             Ok(batch) => batch,
             Err(error) => {
                 let reason = format!("log entry {log_index}: {error}");
-                tracing::error!(event = "store_stops", %reason, "the store node stops");
+                tracing::error!(event = "store_stops", %reason, "the store node is shutting down");
                 self.broken.send_replace(Some(reason.clone()));
                 panic!("{reason}");
             }

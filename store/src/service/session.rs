@@ -59,14 +59,16 @@ impl FrontendSession for SessionService {
 
     async fn session(&self, request: Request<Messages>) -> Result<Response<Answers>, Status> {
         let Some(peer) = request.extensions().get::<PeerInfo>().cloned() else {
-            return Err(Status::unauthenticated("this connection proved no identity"));
+            return Err(Status::unauthenticated("the connection is not authenticated"));
         };
         let (outbound, queue) = outbound();
         let allowed = require_role(&request, &[Role::Frontend]);
         let caller = match allowed {
             Ok(caller) => caller,
             Err(status) => {
-                tracing::warn!(event = "session_refused", peer = %peer.address, reason = status.message(), "a session is refused");
+                // Log reference: The store rejected a frontend; see `reason`. Common causes are a wrong role or
+                // name in the certificate, and upgrading frontends before store nodes.
+                tracing::warn!(event = "session_refused", peer = %peer.address, reason = status.message(), "frontend session rejected");
                 outbound.put(refused(RefusalReason::Forbidden, status.message()));
                 drop(outbound);
                 return Ok(Response::new(Box::pin(queue.into_stream(|| {}))));
@@ -86,8 +88,9 @@ impl FrontendSession for SessionService {
             match greet(&mut messages, &caller).await {
                 Ok(hello) if hello.resume_epoch.is_none() && opens_too_often(&replica, &hello.frontend) => {
                     let detail = format!(
-                        "frontend `{}` has opened {OPENED_MAX} sessions within {} minutes: does it crash again and again, or \
-                         does another process run under its name? It is let in later",
+                        "frontend `{}` has opened {OPENED_MAX} sessions within {} minutes and is \
+                         temporarily rejected: check for a crash loop or a second process with the same \
+                         name",
                         hello.frontend,
                         OPENED_WITHIN.as_secs() / 60
                     );
@@ -154,24 +157,29 @@ fn tell_who_waits(replica: &SharedReplica, under_way: &UnderWay, hello: &Hello) 
         return;
     }
     if is_configured {
+        // Log reference: A frontend that is not in the network configuration tried to connect. Add it to a
+        // `[[relationship]]` or to `[auto]`. If it is not yours, revoke its certificate.
         tracing::warn!(
             event = "frontend_not_named",
             %frontend,
-            "a frontend waits that the network configuration does not name: add it to a [[relationship]] or to [auto]"
+            "a frontend is not in the network configuration: add it to a [[relationship]] or to [auto]"
         );
     } else if !hello.resume_epoch.is_none() {
+        // Log reference: A frontend with active clients connected to an empty cluster. **Do not apply a network
+        // configuration.** Restore the data first; see docs/guides/recovery.md.
         tracing::warn!(
             event = "blank_cluster",
             %frontend,
-            "a frontend that serves clients came to this cluster, which knows no leases. Was its data lost? Then restore what \
-             is left (docs/operations/lost-quorum.md) before you apply a network: this cluster would give addresses that are \
-             in use to other clients"
+            "a frontend with active clients connected, but this cluster is empty. If its data was lost, \
+             restore it (docs/guides/recovery.md) before you apply a network configuration, or addresses \
+             that are in use will be assigned again"
         );
     } else {
         tracing::info!(
             event = "frontend_waits",
             %frontend,
-            "a frontend waits for the first network configuration: `leasehold admin network apply FILE`"
+            "a frontend is waiting for the first network configuration: run `leasehold admin network \
+             apply FILE`"
         );
     }
 }
@@ -182,7 +190,7 @@ fn refused(reason: RefusalReason, detail: &str) -> FromStore {
 
 fn say_no(outbound: &Outbound, peer: &PeerInfo, message: FromStore) {
     if let FromStore::Refused(refused) = &message {
-        tracing::warn!(event = "session_refused", peer = %peer.address, reason = %refused.detail, "a session is refused");
+        tracing::warn!(event = "session_refused", peer = %peer.address, reason = %refused.detail, "frontend session rejected");
     }
     outbound.put(message);
 }
@@ -193,7 +201,7 @@ async fn greet(messages: &mut Messages, caller: &Caller) -> Result<Hello, Option
     let first = match tokio::time::timeout(HELLO_TIMEOUT, messages.message()).await {
         Ok(Ok(Some(first))) => first,
         Ok(_) => return Err(None),
-        Err(_) => return Err(protocol("no Hello in time")),
+        Err(_) => return Err(protocol("timed out waiting for Hello")),
     };
     let Some(Body::Hello(hello)) = &first.body else {
         return Err(protocol("the first message must be a Hello"));
@@ -201,7 +209,8 @@ async fn greet(messages: &mut Messages, caller: &Caller) -> Result<Hello, Option
     if hello.protocol_version != PROTOCOL_VERSION {
         let (theirs, ours) = (hello.protocol_version, PROTOCOL_VERSION);
         let detail = format!(
-            "session protocol {theirs} is not spoken here, but {ours}: run the same release on frontends and store"
+            "unsupported session protocol {theirs}, expected {ours}: run the same release on frontends \
+             and store nodes"
         );
         return Err(protocol(&detail));
     }
@@ -255,7 +264,9 @@ async fn serve(
                 lock(replica).receive(id, message);
             }
             Err(error) => {
-                tracing::warn!(event = "frontend_message_bad", connection = id.0, %error, "a frontend's message makes no sense: disconnected");
+                // Log reference: A frontend sent an invalid message and was disconnected. Compare the versions in
+                // `leasehold admin frontends` and `leasehold admin nodes`. If they match, report a bug.
+                tracing::warn!(event = "frontend_message_bad", connection = id.0, %error, "disconnected a frontend that sent an invalid message");
                 lock(replica).reject(id, refused(RefusalReason::Protocol, &error.to_string()));
                 break;
             }

@@ -64,7 +64,9 @@ impl UnderWay {
         if own.streams.len() >= STREAMS_MAX
             && let Some((_, oldest)) = own.streams.pop_first()
         {
-            tracing::warn!(event = "session_streams_exceeded", %frontend, streams = STREAMS_MAX, "a frontend's oldest session stream ends for a newer one");
+            // Log reference: A frontend has more than eight streams, so the oldest was closed. If this repeats,
+            // look for several processes using one certificate, or a firewall that drops connections.
+            tracing::warn!(event = "session_streams_exceeded", %frontend, streams = STREAMS_MAX, "a frontend has too many session streams: closing the oldest");
             oldest.cancel();
         }
         let (number, taken_away) = (own.next, CancellationToken::new());

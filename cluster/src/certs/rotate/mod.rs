@@ -57,7 +57,7 @@ pub(super) struct Places {
     #[arg(long)]
     dir: PathBuf,
     /// Additional directories that contain certificates and keys.
-    #[arg(value_name = "DIRECTORY")]
+    #[arg(value_name = "DIR")]
     folders: Vec<PathBuf>,
 }
 

@@ -37,7 +37,7 @@ pub(super) async fn examine(access: &StoreAccess, report: &mut Report) -> Result
         report.add("cluster", check, judge(&survey, check));
     }
     match survey.silent.first() {
-        Some(silent) if survey.answers.is_empty() => Err(Failure::new(silent.kind, "no store node answered")),
+        Some(silent) if survey.answers.is_empty() => Err(Failure::new(silent.kind, "no store node is reachable")),
         _ => Ok(()),
     }
 }
@@ -45,10 +45,10 @@ pub(super) async fn examine(access: &StoreAccess, report: &mut Report) -> Result
 fn judge(survey: &Survey, check: Check) -> Vec<Verdict> {
     let unchecked = |why: &str| vec![Verdict::Unchecked(why.to_owned())];
     let mut verdicts = match (check, survey.leader()) {
-        _ if survey.answers.is_empty() => unchecked("no store node answers"),
+        _ if survey.answers.is_empty() => unchecked("no store node is reachable"),
         (Check::Quorum, _) => store::quorum(survey),
         (Check::Clocks, _) => store::clocks(survey),
-        (_, None) => unchecked("only a leader knows this, and none answers"),
+        (_, None) => unchecked("no leader is reachable"),
         (Check::Certificates, Some(leader)) => store::trust(leader),
         (Check::Disk, Some(leader)) => {
             store::told_by_all(leader, false, "no store node has a slow or full disk")
@@ -56,11 +56,11 @@ fn judge(survey: &Survey, check: Check) -> Vec<Verdict> {
         (Check::Versions, Some(leader)) => store::versions(leader),
         (Check::Frontends, Some(leader)) => service::frontends(&leader.status, &survey.frontends),
         (Check::Pools | Check::Ranges, Some(leader)) => match &survey.pools {
-            Ok(pools) if check == Check::Pools => service::pools(pools, &leader.status.warnings),
+            Ok(pools) if check == Check::Pools => service::pools(pools, &leader.warnings()),
             Ok(pools) => service::ranges(pools, &survey.frontends),
             Err(why) => unchecked(why),
         },
-        (_, Some(_)) => vec![Verdict::Well("the store warns of nothing else".to_owned())],
+        (_, Some(_)) => vec![Verdict::Well("no other warnings".to_owned())],
     };
     verdicts.extend(warnings::of(survey, check));
     verdicts

@@ -8,7 +8,7 @@ use leasehold_proto::v1;
 use crate::admin::board::in_use;
 use crate::doctor::report::{Verdict, finding};
 
-pub(super) const ENLARGE: &str = "make the pool larger in the network file, or add one to its link, and run `leasehold admin network apply FILE`";
+pub(super) const ENLARGE: &str = "enlarge the pool or add another to its link, then run `leasehold admin network apply FILE`";
 
 pub(super) fn frontends(status: &v1::StatusAnswer, sessions: &[v1::FrontendInfo]) -> Vec<Verdict> {
     if status.network_version == 0 {
@@ -18,35 +18,38 @@ pub(super) fn frontends(status: &v1::StatusAnswer, sessions: &[v1::FrontendInfo]
         )];
     }
     let mut verdicts =
-        vec![Verdict::Well(format!("relationships that are NORMAL: {}", status.relationships.len()))];
+        vec![Verdict::Well(format!("all relationships are NORMAL ({})", status.relationships.len()))];
     for r in status.relationships.iter().filter(|r| r.state != "NORMAL") {
         let state = format!("{} is {}: {}", r.name, r.state, r.reason);
         // Both pass by themselves.
         if ["RECOVER", "UNKNOWN"].contains(&r.state.as_str()) {
-            verdicts.push(Verdict::Unchecked(format!("{state}; ask again in a moment")));
+            verdicts.push(Verdict::Unchecked(format!("{state}; try again shortly")));
             continue;
         }
         let remedy = |(name, is_live): (&String, bool)| {
             if sessions.iter().any(|session| session.name == *name && session.draining) {
                 return Some(format!(
-                    "run `leasehold admin frontend undrain {name}` when the work on it is done"
+                    "run `leasehold admin frontend undrain {name}` when maintenance is finished"
                 ));
             }
             (!is_live && !name.is_empty()).then(|| {
                 format!(
-                    "run `leasehold doctor` on the machine of {name}. If the frontend does not run, `systemctl start leasehold-frontend`; if it does, leave it running and mend its way to the store"
+                    "run `leasehold doctor` on {name}'s machine. If the frontend is stopped, run \
+                     `systemctl start leasehold-frontend`. If it is running, it may still be serving \
+                     clients: do not restart it, and fix its connection to the store"
                 )
             })
         };
         let partners = [(&r.primary, r.primary_live), (&r.secondary, r.secondary_live)];
         let remedies: Vec<String> = partners.into_iter().filter_map(remedy).collect();
-        let fallback = "`leasehold admin events` says what led to this; mend that".to_owned();
+        let fallback = "run `leasehold admin events` to find the cause".to_owned();
         verdicts.push(finding(state, if remedies.is_empty() { fallback } else { remedies.join("\n") }));
     }
     if status.grants_held_until_ms > status.cluster_time_ms {
         verdicts.push(finding(
-            "the cluster was founded anew, and new clients wait",
-            "start the frontends that `leasehold admin status` waits for; otherwise wait as long as it says",
+            "the cluster was restored, and new leases are suspended",
+            "run `leasehold admin status` and start any frontends that it is waiting for; it also shows \
+             the remaining time",
         ));
     }
     verdicts
@@ -57,15 +60,15 @@ fn count(octets: &[u8]) -> u128 {
 }
 
 /// Pools with less than a tenth left, as in the alert `LeaseholdPoolNearlyFull`. The store warns only of fuller ones.
-pub(super) fn pools(answer: &v1::ListPoolsAnswer, warnings: &[String]) -> Vec<Verdict> {
-    let mut verdicts = vec![Verdict::Well("each has a tenth left, or more".to_owned())];
+pub(super) fn pools(answer: &v1::ListPoolsAnswer, warnings: &[v1::Warning]) -> Vec<Verdict> {
+    let mut verdicts = vec![Verdict::Well("all pools are at least 10% free".to_owned())];
     for pool in answer.pools.iter().filter(|pool| !pool.retired && !pool.renew_only) {
         let (taken, slots) = (in_use(pool), count(&pool.slots));
         let is_told =
-            warnings.iter().any(|warning| warning.starts_with(&format!("pool {} is full", pool.name)));
+            warnings.iter().any(|warning| warning.code() == v1::WarningCode::PoolFull && warning.subject == pool.name);
         if slots.saturating_sub(taken).saturating_mul(10) < slots && !is_told {
             let problem = format!(
-                "pool {} is near its end: {taken} of {slots} are leased or not free again yet",
+                "pool {} is over 90% full: {taken} of {slots} are leased or waiting to be freed",
                 pool.name
             );
             verdicts.push(finding(problem, ENLARGE));
@@ -81,25 +84,26 @@ pub(super) fn ranges(answer: &v1::ListPoolsAnswer, sessions: &[v1::FrontendInfo]
     let unproven: BTreeSet<&str> = unproven.map(|session| session.name.as_str()).collect();
     let declare = unproven.iter().map(|name| {
         format!(
-            "to open those of {name} sooner: stop it, run `leasehold admin frontend declare-down {name}`, and start it again"
+            "to reopen {name}'s ranges sooner, stop it, run `leasehold admin frontend declare-down \
+             {name}`, and start it again"
         )
     });
-    let wait = format!("wait; if the pool runs short meanwhile, {ENLARGE}");
+    let wait = format!("wait for the ranges to reopen; if the pool runs low before then, {ENLARGE}");
     let remedy = declare.chain([wait]).collect::<Vec<_>>().join("\n");
     let closed: Vec<_> =
         answer.pools.iter().filter(|pool| !pool.retired && count(&pool.closed) > 0).collect();
     let mut verdicts = vec![Verdict::Well(match closed.len() {
-        0 => "none is closed".to_owned(),
-        pools => format!("pools of which less than a tenth is closed for a while: {pools}"),
+        0 => "no closed ranges".to_owned(),
+        pools => format!("pools with temporarily closed ranges: {pools} (each less than 10% closed)"),
     })];
     for pool in closed {
         let (closed, slots) = (count(&pool.closed), count(&pool.slots));
         let until = match pool.closed_last_ms {
-            u64::MAX => "until an operator acts".to_owned(),
+            u64::MAX => "until an operator reopens them".to_owned(),
             _ if closed.saturating_mul(10) < slots => continue,
             last => format!("for up to {}", span_words(last.saturating_sub(answer.cluster_time_ms))),
         };
-        let problem = format!("{closed} of {slots} in pool {} are closed after a crash, {until}", pool.name);
+        let problem = format!("{closed} of {slots} addresses or prefixes in pool {} are closed after a crash, {until}", pool.name);
         verdicts.push(finding(problem, &remedy));
     }
     verdicts

@@ -7,7 +7,6 @@ use leasehold_proto::time::span_words;
 use leasehold_proto::v1;
 
 use super::survey::{Answer, Silent, Survey};
-use crate::doctor::node::reach::remedy;
 use crate::doctor::report::{Verdict, finding};
 use crate::exit::ExitKind;
 
@@ -21,49 +20,50 @@ fn listed<'n>(names: impl IntoIterator<Item = &'n str>) -> String {
 /// The ways from this machine to each store node, and from the nodes that call others.
 pub(super) fn reach(survey: &Survey) -> Vec<Verdict> {
     let names = listed(survey.answers.iter().map(|answer| answer.status.node.as_str()));
-    let mut verdicts = vec![Verdict::Well(format!("this machine and the leader reach {names}"))];
+    let mut verdicts = vec![Verdict::Well(format!("this machine and the leader can reach {names}"))];
     verdicts.extend(survey.silent.iter().map(|silent| unanswered(survey, silent)));
     // A follower calls nobody, so it knows nothing of its ways.
     for from in survey.answers.iter().filter(|answer| answer.leads() || answer.status.leader.is_empty()) {
         let caller = &from.status.node;
         for to in from.nodes.iter().filter(|to| !to.reachable && survey.answer_of(&to.name).is_some()) {
             verdicts.push(finding(
-                format!("{caller} does not reach {} at {}, which answers this machine", to.name, to.address),
+                format!("{caller} cannot reach {} at {}, although this machine can", to.name, to.address),
                 format!(
-                    "let the firewalls pass TCP from {caller} to {}. `leasehold doctor` on the machine of {caller} says how the connection fails",
+                    "allow TCP from {caller} to {} in your firewalls. Run `leasehold doctor` on \
+                     {caller}'s machine to see the connection error",
                     to.address
                 ),
             ));
         }
     }
     if survey.leader().is_none() {
-        verdicts.push(Verdict::Unchecked("the ways from the leader: none answers".to_owned()));
+        verdicts.push(Verdict::Unchecked("connections from the leader: no leader is reachable".to_owned()));
     }
     verdicts
 }
 
-fn unanswered(survey: &Survey, Silent { address, why, kind }: &Silent) -> Verdict {
+fn unanswered(survey: &Survey, Silent { address, why, remedy, kind }: &Silent) -> Verdict {
     if *kind == ExitKind::Refused {
         return finding(
             why,
-            "name a certificate in the profile that `leasehold certs issue --role viewer` has made",
+            "use a profile with a certificate from `leasehold certs issue --role viewer`",
         );
     }
     let member = survey.best().and_then(|best| best.nodes.iter().find(|node| node.address == *address));
     match member {
         Some(node) if node.reachable && survey.leader().is_some() => finding(
-            format!("this machine does not reach {} at {address}, and the leader does: {why}", node.name),
-            remedy(address, why),
+            format!("this machine cannot reach {} at {address}, although the leader can: {why}", node.name),
+            remedy,
         ),
         Some(node) => {
-            finding(format!("{} does not answer at {address}: {why}", node.name), remedy(address, why))
+            finding(format!("{} is unreachable at {address}: {why}", node.name), remedy)
         }
         None if survey.answers.is_empty() => {
-            finding(format!("{address} does not answer: {why}"), remedy(address, why))
+            finding(format!("{address} is unreachable: {why}"), remedy)
         }
         None => finding(
-            format!("{address} does not answer, and no member is known by this address: {why}"),
-            "write the addresses that `leasehold admin nodes` lists into `store` of the profile",
+            format!("{address} is unreachable and is not the address of any member: {why}"),
+            "set `store` in the profile to the addresses from `leasehold admin nodes`",
         ),
     }
 }
@@ -78,32 +78,34 @@ pub(super) fn quorum(survey: &Survey) -> Vec<Verdict> {
     };
     let lost: Vec<&str> = voters.iter().filter(|node| is_lost(node)).map(|node| node.name.as_str()).collect();
     let bring_back = format!(
-        "bring back {}: `systemctl start leasehold-store` there, or what `reach` finds",
-        if lost.is_empty() { "the ways between the nodes".to_owned() } else { lost.join(", ") }
+        "bring back {}: run `systemctl start leasehold-store` on stopped nodes, and fix any `reach` \
+         problems",
+        if lost.is_empty() { "connectivity between the nodes".to_owned() } else { lost.join(", ") }
     );
-    let count = format!("{} of {all} store nodes answer", all - lost.len());
+    let count = format!("{} of {all} store nodes are up", all - lost.len());
     if !leads && survey.answers.iter().any(|answer| follows_unseen(survey, answer)) {
         return vec![Verdict::Unchecked(
-            "the node that was last known to lead does not answer this machine".to_owned(),
+            "the last known leader is unreachable from this machine".to_owned(),
         )];
     }
     vec![match (all - lost.len()).checked_sub(majority) {
         None => finding(
-            format!("the store has no majority: {count}, and it needs {majority}"),
+            format!("the store has no quorum: {count}, and {majority} are needed"),
             format!(
-                "leave the frontends running, and {bring_back}. If the disks are lost, see docs/operations/lost-quorum.md"
+                "leave the frontends running, and {bring_back}. If the disks are lost, see \
+                 docs/guides/recovery.md"
             ),
         ),
-        _ if !leads => finding(format!("no store node leads, though {count}"), bring_back),
+        _ if !leads => finding(format!("there is no leader, although {count}"), bring_back),
         Some(0) if !lost.is_empty() => {
-            finding(format!("{count}: one more failure stops the store"), bring_back)
+            finding(format!("{count}: one more failure will lose quorum"), bring_back)
         }
-        Some(margin) if !lost.is_empty() => finding(format!("{count}: {margin} more may fail"), bring_back),
+        Some(margin) if !lost.is_empty() => finding(format!("{count}: the store can lose {margin} more"), bring_back),
         _ if all == 2 => finding(
-            "the store has two nodes, and the failure of either stops it",
-            "add a third, as docs/operations/store-nodes.md shows",
+            "the store has two nodes and loses quorum if either fails",
+            "add a third node; see docs/guides/maintenance.md",
         ),
-        Some(margin) => Verdict::Well(format!("{count}, and {margin} may fail")),
+        Some(margin) => Verdict::Well(format!("{count}; the store can lose {margin}")),
     }]
 }
 
@@ -141,7 +143,8 @@ pub(super) fn clocks(survey: &Survey) -> Vec<Verdict> {
         if off_ms > CLOCK_OFF_MAX_MS {
             verdicts.push(finding(
                 format!("the clock of {name} is {} {} most others", span_words(off_ms), if off > 0 { "ahead of" } else { "behind" }),
-                "run `timedatectl set-ntp true` there. If that is on, mend its time service: `timedatectl timesync-status`, or `chronyc sources`",
+                "run `timedatectl set-ntp true` there. If NTP is already on, check `timedatectl \
+                 timesync-status` or `chronyc sources`",
             ));
         }
     }
@@ -152,7 +155,7 @@ pub(super) fn clocks(survey: &Survey) -> Vec<Verdict> {
 fn untold<'n>(names: impl Iterator<Item = &'n str>) -> Option<Verdict> {
     let names = listed(names);
     (!names.is_empty())
-        .then(|| Verdict::Unchecked(format!("not heard, or of a release that does not tell: {names}")))
+        .then(|| Verdict::Unchecked(format!("no report from {names} (down, or running an older release)")))
 }
 
 /// For what the store warns of by itself: it can do that only for the processes that tell it of themselves.
@@ -165,7 +168,7 @@ pub(super) fn told_by_all(leader: &Answer, with_frontends: bool, seen: &str) -> 
 /// Whether each process accepts those with which it may have to speak. Between followers a gap shows only after an election.
 pub(super) fn trust(leader: &Answer) -> Vec<Verdict> {
     let mut verdicts =
-        told_by_all(leader, true, "no certificate of a node ends soon, and all trust each other");
+        told_by_all(leader, true, "no certificate expires soon, and all nodes trust each other");
     let told =
         || leader.status.processes.iter().filter_map(|process| Some((process, process.info.as_ref()?)));
     let told = || told().filter(|(_, said)| !said.authority.is_empty());
@@ -177,16 +180,17 @@ pub(super) fn trust(leader: &Answer) -> Vec<Verdict> {
         let refused = listed(refused.map(|(other, _)| other.name.as_str()));
         if !refused.is_empty() {
             verdicts.push(finding(
-                format!("{} does not trust the authority of {refused}", process.name),
-                format!("copy the authority's ca.pem and crl.pem over those of {}", process.name),
+                format!("{} does not trust the CA of {refused}", process.name),
+                format!("copy the CA's ca.pem and crl.pem to {}", process.name),
             ));
         }
         // After a rotation, the old key still opens such a node.
         for unused in said.trusted.iter().filter(|name| told().all(|(_, its)| its.authority != **name)) {
             verdicts.push(finding(
-                format!("{} also trusts {unused}, of which no node has its certificate", process.name),
+                format!("{} also trusts {unused}, which no node uses", process.name),
                 format!(
-                    "go on with `leasehold certs rotate`. After its `finish`, copy the authority's ca.pem and crl.pem over those of {}",
+                    "complete the rotation with `leasehold certs rotate`. After `finish`, copy the CA's \
+                     ca.pem and crl.pem to {}",
                     process.name
                 ),
             ));
@@ -201,5 +205,5 @@ pub(super) fn versions(leader: &Answer) -> Vec<Verdict> {
     let versions: BTreeSet<&str> =
         processes.iter().filter_map(|(_, said)| Some((*said)?.version.as_str())).collect();
     let silent = processes.iter().filter(|(_, said)| said.is_none()).map(|(name, _)| *name);
-    std::iter::once(Verdict::Well(format!("all run {}", listed(versions)))).chain(untold(silent)).collect()
+    std::iter::once(Verdict::Well(format!("all processes run {}", listed(versions)))).chain(untold(silent)).collect()
 }

@@ -8,6 +8,7 @@ use leasehold_proto::process::unix_ms;
 use leasehold_proto::v1;
 
 use crate::admin::connect::{AdminError, StoreAccess};
+use crate::doctor::node::reach;
 use crate::exit::{ExitKind, Failure};
 
 /// What one store node knows by itself.
@@ -25,6 +26,7 @@ pub(super) struct Answer {
 pub(super) struct Silent {
     pub(super) address: String,
     pub(super) why: String,
+    pub(super) remedy: String,
     pub(super) kind: ExitKind,
 }
 
@@ -41,7 +43,7 @@ pub(super) struct Survey {
 impl Survey {
     /// Asks the nodes of the profile, and then the members that were not among them.
     pub(super) async fn gather(access: &StoreAccess) -> Self {
-        let pools = Err("no leader answers".to_owned());
+        let pools = Err("no leader is reachable".to_owned());
         let mut survey = Self { answers: Vec::new(), silent: Vec::new(), frontends: Vec::new(), pools };
         survey.ask_all(access, access.addresses().iter().cloned().collect()).await;
         let members = survey.best().map(|best| best.nodes.as_slice()).unwrap_or_default();
@@ -62,14 +64,17 @@ impl Survey {
     }
 
     async fn ask_all(&mut self, access: &StoreAccess, addresses: BTreeSet<String>) {
-        let answers = join_all(addresses.iter().map(|address| ask(access, address))).await;
-        for (address, answer) in addresses.into_iter().zip(answers) {
+        let answers = addresses.into_iter().map(|address| async move {
+            match ask(access, &address).await {
+                Ok(answer) => Ok(answer),
+                Err(error) => Err(diagnose(access, address, error).await),
+            }
+        });
+        for answer in join_all(answers).await {
             match answer {
                 Ok(answer) if self.answer_of(&answer.status.node).is_some() => {}
                 Ok(answer) => self.answers.push(answer),
-                Err(error) => {
-                    self.silent.push(Silent { address, why: why(&error), kind: Failure::from(error).kind })
-                }
+                Err(silent) => self.silent.push(silent),
             }
         }
     }
@@ -91,6 +96,10 @@ impl Survey {
 }
 
 impl Answer {
+    pub(super) fn warnings(&self) -> Vec<v1::Warning> {
+        v1::Warning::received(&self.status.coded_warnings, &self.status.warnings).collect()
+    }
+
     pub(super) fn leads(&self) -> bool {
         self.status.node == self.status.leader
     }
@@ -122,6 +131,13 @@ async fn ask(access: &StoreAccess, address: &str) -> Result<Answer, AdminError> 
     let before = unix_ms();
     let status = node.call(async |mut store| store.status(v1::StatusRequest { stale: true }).await).await?;
     Ok(Answer { address: address.to_owned(), status, nodes, between_unix_ms: (before, unix_ms()) })
+}
+
+/// `AdminError` keeps only the text of a connection error, so this reconnects to find the cause.
+async fn diagnose(access: &StoreAccess, address: String, error: AdminError) -> Silent {
+    let probed = reach::probe(access.security(), &address, access.expected()).await;
+    let remedy = probed.map_or_else(|| reach::remedy(&address, None), |(_, remedy)| remedy);
+    Silent { address, why: why(&error), remedy, kind: Failure::from(error).kind }
 }
 
 /// The reason alone: only one node was asked.

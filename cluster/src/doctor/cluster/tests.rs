@@ -56,7 +56,7 @@ fn healthy(nodes: usize) -> Survey {
 /// The node at this place answers this machine no more.
 fn silence(survey: &mut Survey, at: usize) {
     let address = survey.answers.remove(at).address;
-    survey.silent.push(Silent { address, why: "refused".to_owned(), kind: ExitKind::Unreachable });
+    survey.silent.push(Silent { address, why: "refused".to_owned(), remedy: String::new(), kind: ExitKind::Unreachable });
 }
 
 #[track_caller]
@@ -139,6 +139,11 @@ fn no_warning_of_the_store_is_lost() {
             .into();
     expect(&survey, Check::Warnings, "something new\n  remedy");
     expect(&survey, Check::Versions, "store nodes first");
+    let slow = v1::Warning::new(v1::WarningCode::DiskSlow, "not all is well".to_owned());
+    let future = v1::Warning { code: 999, text: "from a later release".to_owned(), ..Default::default() };
+    survey.answers[0].status.coded_warnings = vec![slow, future];
+    expect(&survey, Check::Disk, "not all is well\n  remedy: stop that node");
+    expect(&survey, Check::Warnings, "from a later release\n  remedy");
 }
 
 #[test]

@@ -72,7 +72,7 @@ pub(in crate::doctor) fn measure(folder: &Path) -> Measured {
         (Err(error), _) => match error.kind() {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Measured::Full,
             ErrorKind::PermissionDenied => Measured::Not(
-                "this user may not write there; run this as root, or as the node's user".to_owned(),
+                "permission denied; run this as root, or as the node's user".to_owned(),
             ),
             _ => Measured::Fails(error.to_string()),
         },
@@ -82,29 +82,30 @@ pub(in crate::doctor) fn measure(folder: &Path) -> Measured {
 /// `allowed`: the longest write for which Raft's timings need no stretching.
 pub(super) fn judge(measured: &Measured, folder: &Path, allowed: Duration) -> Vec<Verdict> {
     let folder = folder.display();
-    let free = format!("free space there (`df -h {folder}`), or shorten `keep` under [history]");
-    let mend = format!("mend the disk: `findmnt -T {folder}` names it, and `dmesg` has its errors");
+    let free = format!("free up space (`df -h {folder}`), or shorten `keep` under [history]");
+    let mend = format!("repair the disk: find it with `findmnt -T {folder}`, and check `dmesg` for errors");
     match measured {
-        Measured::Not(why) => vec![Verdict::Unchecked(format!("the disk of {folder}: {why}"))],
-        Measured::Full => vec![finding(format!("the disk of {folder} is full"), free)],
-        Measured::Fails(why) => vec![finding(format!("a write to {folder} fails: {why}"), mend)],
+        Measured::Not(why) => vec![Verdict::Unchecked(format!("the disk holding {folder}: {why}"))],
+        Measured::Full => vec![finding(format!("the disk holding {folder} is full"), free)],
+        Measured::Fails(why) => vec![finding(format!("cannot write to {folder}: {why}"), mend)],
         Measured::Hangs => vec![finding(
-            format!("the disk of {folder} hangs: a write has not ended after {} s", PATIENCE.as_secs()),
+            format!("the disk holding {folder} has stalled: a write did not complete in {} s", PATIENCE.as_secs()),
             format!("{mend}. If it is frozen, run `fsfreeze --unfreeze` on its mount point"),
         )],
         Measured::Writes { usual, free_bytes, is_nearly_full } => {
             let takes = format!("a write takes {:.1} ms", usual.as_secs_f64() * 1000.0);
             let mut verdicts = vec![match free_bytes.map(|bytes| bytes >> 20) {
                 Some(mib) if *is_nearly_full => {
-                    finding(format!("the disk of {folder} has {mib} MiB left"), free)
+                    finding(format!("the disk holding {folder} has only {mib} MiB left"), free)
                 }
                 Some(mib) => Verdict::Well(format!("{takes}, and {mib} MiB are free")),
-                None => Verdict::Unchecked(format!("{takes}, but the system does not say how much is free")),
+                None => Verdict::Unchecked(format!("{takes}, but the free space is unknown")),
             }];
             if *usual > allowed {
                 verdicts.push(finding(
-                    format!("the disk of {folder} is slow: {takes}, and elections slow down above {} ms", allowed.as_millis()),
-                    "stop the node, move its data folder to a faster disk or one of its own, and name that as `data`",
+                    format!("the disk holding {folder} is slow: {takes}, and elections slow down above {} ms", allowed.as_millis()),
+                    "stop the node, move its data directory to a faster or dedicated disk, and update \
+                     `data` in its file",
                 ));
             }
             verdicts

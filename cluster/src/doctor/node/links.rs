@@ -12,7 +12,7 @@ use crate::config::FrontendFile;
 use crate::doctor::report::{Verdict, finding};
 
 pub(super) const RESTART: &str =
-    "`systemctl restart leasehold-frontend`, but only while the store is in reach";
+    "`systemctl restart leasehold-frontend`, but only while the store is reachable";
 
 /// An interface of the frontend's file, as the kernel has it.
 pub(super) struct Interface {
@@ -38,8 +38,8 @@ pub(super) fn gather(listed: &[FrontendInterface]) -> Vec<Interface> {
 pub(super) fn judge_port(config: &FrontendFile) -> Option<Verdict> {
     (config.listen.port() != SERVER_PORT && !config.interfaces.is_empty()).then(|| {
         finding(
-            format!("`listen_port` is {}, and clients send to {SERVER_PORT} alone", config.listen.port()),
-            format!("take `listen_port` out of the file, and run {RESTART}"),
+            format!("`listen_port` is {}, but clients always send to port {SERVER_PORT}", config.listen.port()),
+            format!("remove `listen_port` from the file and run {RESTART}"),
         )
     })
 }
@@ -49,7 +49,7 @@ pub(super) fn judge_states(interfaces: &[Interface]) -> Vec<Verdict> {
         InterfaceState::Up => Verdict::Well(format!("{name} is up")),
         InterfaceState::Absent => finding(
             format!("there is no interface {name}"),
-            format!("create it; or write one that `ip link` lists under [[interface]], and run {RESTART}"),
+            format!("create it, or correct the name under [[interface]] (see `ip link`) and run {RESTART}"),
         ),
         InterfaceState::Down => {
             finding(format!("{name} is down"), format!("run `ip link set dev {name} up`"))
@@ -57,11 +57,11 @@ pub(super) fn judge_states(interfaces: &[Interface]) -> Vec<Verdict> {
         InterfaceState::NoCarrier => finding(
             format!("{name} has no carrier"),
             format!(
-                "plug the cable in, or bring the other end up, until `ip link show dev {name}` says LOWER_UP"
+                "check the cable and the switch port until `ip link show dev {name}` shows LOWER_UP"
             ),
         ),
         InterfaceState::NoLinkLocal => finding(
-            format!("{name} has no usable link-local address, so no answer can leave by it"),
+            format!("{name} has no usable link-local address, so responses cannot be sent on it"),
             format!(
                 "run `sysctl net/ipv6/conf/{name}/disable_ipv6=0`. If `ip -6 address show dev {name}` then shows no fe80:: address, or one that is `dadfailed`, add another"
             ),
@@ -73,19 +73,20 @@ pub(super) fn judge_states(interfaces: &[Interface]) -> Vec<Verdict> {
 /// `runs`: whether the frontend is known to run. Otherwise a membership is that of another program.
 pub(super) fn judge_groups(interfaces: &[Interface], runs: bool) -> Vec<Verdict> {
     if !runs {
-        return vec![Verdict::Unchecked("the frontend was not seen running".to_owned())];
+        return vec![Verdict::Unchecked("the frontend does not appear to be running".to_owned())];
     }
     let judge = |Interface { name, state, missing }: &Interface| match missing.as_deref() {
-        _ if *state != InterfaceState::Up => Verdict::Unchecked(format!("{name} does not serve")),
-        None => Verdict::Unchecked(format!("the kernel does not list the groups of {name}")),
+        _ if *state != InterfaceState::Up => Verdict::Unchecked(format!("{name} is not usable")),
+        None => Verdict::Unchecked(format!("cannot list the multicast groups of {name}")),
         Some([]) => Verdict::Well(format!("joined on {name}")),
         Some(missing) => finding(
             format!(
-                "the frontend has not joined {} on {name}, so it hears no multicast there",
+                "the frontend has not joined {} on {name}, so it receives no multicast there",
                 missing.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
             ),
             format!(
-                "if its file was changed since it started, run {RESTART}. Otherwise `interface_down` in its log says what the kernel refuses"
+                "if its file has changed since it started, run {RESTART}. Otherwise look for \
+                 `interface_down` in its log"
             ),
         ),
     };
@@ -127,11 +128,12 @@ fn read_neighbours(table: &str, max: u64) -> Option<Neighbours> {
 pub(super) fn judge_neighbours(table: Option<Neighbours>) -> Verdict {
     let Some(Neighbours { max, entries, overflows }) = table else {
         return Verdict::Unchecked(format!(
-            "the table cannot be read in this network namespace. For more than 1024 clients, {}, outside of it",
+            "the neighbour table cannot be read in this network namespace. For more than 1024 clients, {} \
+             on the host",
             neighbours::REMEDY
         ));
     };
-    let taken = format!("{entries} of {max} places in the kernel's table of neighbours are taken");
+    let taken = format!("{entries} of {max} neighbour table entries are in use");
     // The count of overflows outlasts their remedy, so it counts only while the table has its usual size.
     let has_overflowed = overflows > 0 && NeighboursMax::Known(max).words().is_some();
     if !has_overflowed && entries < max - max / 4 {
@@ -139,9 +141,12 @@ pub(super) fn judge_neighbours(table: Option<Neighbours>) -> Verdict {
     }
     let larger = max.saturating_mul(4).max(16_384);
     finding(
-        format!("{taken}, and it was full {overflows} times. A client without a place gets no answer"),
+        format!("{taken}, and the table has overflowed {overflows} times. Clients without an entry get no \
+         response"),
         format!(
-            "run `sysctl net.ipv6.neigh.default.gc_thresh2={} net.ipv6.neigh.default.gc_thresh3={larger}`, and write both into /etc/sysctl.d/90-leasehold.conf",
+            "run `sysctl net.ipv6.neigh.default.gc_thresh2={} \
+             net.ipv6.neigh.default.gc_thresh3={larger}`, and add both settings to \
+             /etc/sysctl.d/90-leasehold.conf",
             larger / 2
         ),
     )

@@ -25,14 +25,14 @@ pub(super) async fn examine(file: &Path, report: &mut Report) {
         Ok(AnyConfig::Store(store)) => return store_node(file, &store.process, report).await,
         Ok(AnyConfig::Frontend(config)) => return frontend(file, &config, report).await,
         Ok(_) => finding(
-            "it is the file of neither a store node nor a frontend",
-            "name a file with [store] or [frontend]; a profile goes after -c",
+            "not a store node or frontend file",
+            "specify a file with a [store] or [frontend] table; pass a profile with -c",
         ),
         Err(_)
             if std::fs::File::open(file).is_err_and(|e| e.kind() == std::io::ErrorKind::PermissionDenied) =>
         {
             Verdict::Unchecked(
-                "this user may not read it; run this as root, or as the node's user".to_owned(),
+                "permission denied; run this as root, or as the node's user".to_owned(),
             )
         }
         Err(errors) => {
@@ -98,8 +98,8 @@ fn certificates(
             loaded.map(|loaded| certificate::judge(&loaded, Some(&wanted))).unwrap_or_default()
         }
         (Ok(_), SecurityConfig::InsecureLoopback) => vec![finding(
-            "`insecure_loopback` lets every user of this machine pass as any node or administrator",
-            "for anything but a trial, replace it by the [tls] table that `leasehold certs issue` prints",
+            "`insecure_loopback` lets any local user impersonate a node or an administrator",
+            "in production, replace it with the [tls] table that `leasehold certs issue` prints",
         )],
     };
     report.add(name, Check::Certificates, verdicts);

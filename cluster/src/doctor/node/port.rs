@@ -54,7 +54,7 @@ impl Port<'_> {
         let processes = fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.path());
         let holders: Vec<PathBuf> = processes.filter(|process| has_any(process, &sockets)).collect();
         match holders.first() {
-            None => Holder::Unknown("the port is taken, and only root can see by which process".to_owned()),
+            None => Holder::Unknown("the port is in use; run this as root to identify the process".to_owned()),
             Some(_) if holders.iter().any(|process| names(process, self.file)) => Holder::Own,
             Some(process) => Holder::Other {
                 program: fs::read_to_string(process.join("comm")).unwrap_or_default().trim().to_owned(),
@@ -84,18 +84,19 @@ impl Port<'_> {
             "`systemctl start leasehold-{role}`, or without the package `leasehold {role} -c {file}`"
         );
         vec![match holder {
-            Holder::Own => Verdict::Well(format!("it runs, and listens on {port}")),
+            Holder::Own => Verdict::Well(format!("running and listening on {port}")),
             Holder::Unknown(why) => Verdict::Unchecked(format!("{port}: {why}")),
             Holder::Nobody => finding(
                 format!(
-                    "nothing listens on {port}: the node does not run, or was started with another address"
+                    "nothing is listening on {port}: the node is stopped or uses another address"
                 ),
-                format!("start it: {start}. If it ends, `journalctl -u leasehold-{role}` says why"),
+                format!("start it: {start}. If it exits, check `journalctl -u leasehold-{role}`"),
             ),
             Holder::Other { program, pid } => finding(
-                format!("{program} (pid {pid}) holds {port}, and was not started with {file}"),
+                format!("{program} (pid {pid}) is using {port} and was not started with {file}"),
                 format!(
-                    "stop that program (`systemctl status {pid}` names its unit), and then start the node: {start}"
+                    "stop that process (`systemctl status {pid}` shows its unit), then start the node: \
+                     {start}"
                 ),
             ),
         }]

@@ -1,9 +1,9 @@
 //! Whether a node reaches the store nodes of its file: from its machine, and with its certificate.
 
-use std::error::Error as _;
+use std::error::Error;
 
 use futures::future::join_all;
-use leasehold_proto::tls::{ExpectedServer, Security, connector, endpoint};
+use leasehold_proto::tls::{ConnectError, ExpectedServer, Security, connector, endpoint};
 
 use crate::doctor::report::{Verdict, finding};
 
@@ -13,37 +13,44 @@ pub(super) async fn examine(security: Option<&Security>, nodes: Vec<(&str, Expec
         return vec![Verdict::Unchecked("its certificates cannot be loaded".to_owned())];
     };
     if nodes.is_empty() {
-        return vec![Verdict::Unchecked("it is the only store node, and was not seen running".to_owned())];
+        return vec![Verdict::Unchecked("this is the only store node, and it does not appear to be running".to_owned())];
     }
     let mut verdicts =
-        vec![Verdict::Well(format!("it reaches the store nodes of its file: {}", nodes.len()))];
+        vec![Verdict::Well(format!("all configured store nodes are reachable ({})", nodes.len()))];
     let attempts = nodes.into_iter().map(|(address, expected)| async move {
-        let why = match endpoint(address) {
-            Ok(endpoint) => {
-                let error = endpoint.connect_with_connector(connector(security, expected)).await.err()?;
-                // Tonic wraps the error of our connector, and adds nothing to it.
-                error.source().map_or_else(|| error.to_string(), ToString::to_string)
-            }
-            Err(error) => error.to_string(),
-        };
-        Some(finding(format!("it does not reach the store node at {address}: {why}"), remedy(address, &why)))
+        let (why, remedy) = probe(security, address, expected).await?;
+        Some(finding(format!("cannot reach the store node at {address}: {why}"), remedy))
     });
     verdicts.extend(join_all(attempts).await.into_iter().flatten());
     verdicts
 }
 
-/// What helps if a connection to a store node failed for this reason.
-pub(in crate::doctor) fn remedy(address: &str, why: &str) -> String {
+/// Connects to a store node. If that fails, returns the error and the remedy.
+pub(in crate::doctor) async fn probe(security: &Security, address: &str, expected: ExpectedServer) -> Option<(String, String)> {
+    let error: Box<dyn Error> = match endpoint(address) {
+        Ok(endpoint) => endpoint.connect_with_connector(connector(security, expected)).await.err()?.into(),
+        Err(error) => error.into(),
+    };
+    // Tonic wraps our connector's error and adds nothing to it.
+    let mut causes = std::iter::successors(Some(&*error), |cause| (*cause).source());
+    let cause = causes.find_map(|cause| cause.downcast_ref::<ConnectError>());
+    Some((error.source().unwrap_or(&*error).to_string(), remedy(address, cause)))
+}
+
+pub(in crate::doctor) fn remedy(address: &str, cause: Option<&ConnectError>) -> String {
     let port = address.rsplit(':').next().unwrap_or_default();
-    if why.contains("cannot resolve") {
-        "correct the name in the file, or add it to the DNS or to /etc/hosts".to_owned()
-    } else if why.contains("but wanted") || why.contains("does not speak TLS") {
-        format!("another program or node answers at {address}: correct the address in the file")
-    } else if why.contains("TLS with") {
-        "copy the authority's ca.pem and crl.pem to both machines. `leasehold doctor` on each finds a certificate that has expired or is revoked".to_owned()
-    } else {
-        format!(
-            "start that node: `systemctl start leasehold-store` on its machine. If it runs, let the firewalls pass TCP port {port}, and compare the address with `listen` in its file"
-        )
+    match cause {
+        Some(ConnectError::Resolve { .. }) => "correct the host name, or add it to DNS or /etc/hosts".to_owned(),
+        Some(ConnectError::Handshake { is_wrong_server: true, .. }) => {
+            format!("a different service or node is listening at {address}: correct the configured address")
+        }
+        Some(ConnectError::Handshake { .. }) => String::from(
+            "copy the CA's ca.pem and crl.pem to both machines, and run `leasehold doctor` on each to check \
+             for expired or revoked certificates",
+        ),
+        _ => format!(
+            "run `systemctl start leasehold-store` on that node's machine. If it is already running, allow \
+             TCP port {port} in your firewalls and check `listen` in its file"
+        ),
     }
 }

@@ -12,7 +12,7 @@ pub(super) fn judge(asked: Option<&Result<BudgetView, AskError>>, port: &Holder)
     let budget = match asked {
         Some(Ok(budget)) => budget,
         None => {
-            return vec![Verdict::Unchecked("its file names no `status_socket` under [frontend]".to_owned())];
+            return vec![Verdict::Unchecked("`status_socket` is not set under [frontend]".to_owned())];
         }
         Some(Err(late @ AskError::Late { .. })) if *port == Holder::Own => {
             let remedy = format!("if it was stopped by a signal, send it SIGCONT. Otherwise run {RESTART}");
@@ -20,20 +20,23 @@ pub(super) fn judge(asked: Option<&Result<BudgetView, AskError>>, port: &Holder)
         }
         Some(Err(error)) => return vec![Verdict::Unchecked(error.to_string())],
     };
-    let mut verdicts = vec![Verdict::Well("it has a session with the store".to_owned())];
+    let mut verdicts = vec![Verdict::Well("connected to the store".to_owned())];
     if !budget.store.in_reach {
         verdicts.push(finding(
-            format!("it has no session with the store. {}", budget.summary),
-            "leave it running, since a restarted one serves nobody. Mend what `reach` finds, until a majority of the store nodes answers",
+            format!("not connected to the store. {}", budget.summary),
+            "do not restart the frontend: it cannot start serving without the store. Fix the `reach` \
+             problems to restore quorum",
         ));
     }
     if budget.superseded {
         verdicts.push(finding(
-            "a newer process has taken its name, so it serves no new clients",
-            "stop one of the two (`systemctl stop leasehold-frontend`), or give it another name and certificate",
+            "superseded by a newer process with the same name; not serving new clients",
+            "stop one of the two (`systemctl stop leasehold-frontend`), or give it its own name and \
+             certificate",
         ));
     }
-    let edit = "edit [[interface]] in its file and restart it while the store is in reach, or edit the network file and run `leasehold admin network apply FILE`";
+    let edit = "edit [[interface]] in its file and restart it while the store is reachable, or edit the network file \
+     and run `leasehold admin network apply FILE`";
     verdicts.extend(budget.warnings.iter().map(|warning| finding(warning, edit)));
     verdicts
 }

@@ -69,7 +69,7 @@ impl FullPools {
         for pool in pools {
             let mut note = |what, is_alarm| {
                 let reason =
-                    format!("{} of {} are leased, reserved or not free again yet", pool.used, pool.slots);
+                    format!("{} of {} are leased, reserved or waiting to be freed", pool.used, pool.slots);
                 news.push(JournalEvent::new(at, pool.name, what, &reason, is_alarm));
             };
             let told = match before.remove(pool.name) {

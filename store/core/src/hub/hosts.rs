@@ -70,7 +70,8 @@ impl Hub {
 
     pub(super) fn send_older_release_away(&mut self, id: ConnectionId) {
         let detail =
-            "the cluster has hosts that this release of the frontend does not know: upgrade the frontend";
+            "the cluster has host reservations that this frontend's release does not support: upgrade the \
+             frontend";
         self.refuse(id, RefusalReason::Forbidden, detail);
     }
 }

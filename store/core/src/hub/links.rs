@@ -76,10 +76,10 @@ pub enum LinkDownReason {
 impl fmt::Display for LinkDownReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::NoCarrier => "none of its interfaces there can be used",
-            Self::Deaf => "its partner hears clients there, it hears none, and its own go unanswered",
-            Self::Mute => "it hears clients there and its own go unanswered",
-            Self::NotDraining => "it lives and does not tell the store what it promised",
+            Self::NoCarrier => "it has no usable interface on the link",
+            Self::Deaf => "it receives no client messages there, although its partner does",
+            Self::Mute => "it receives client messages there but is not answering them",
+            Self::NotDraining => "it is up but is not reporting its leases to the store",
         })
     }
 }

@@ -298,10 +298,10 @@ impl Hub {
                 self.refuse_shut_out(id, epoch, machine);
             }
             (Proposal::Batch { .. }, Ok(Outcome::BatchOutOfOrder { applied })) => {
-                let detail = format!("a batch is out of order: the last taken is {applied}");
+                let detail = format!("batch out of order: the last accepted batch is {applied}");
                 self.refuse(id, RefusalReason::Protocol, &detail);
             }
-            (_, Ok(_)) => self.refuse(id, RefusalReason::Protocol, "the store is not founded yet"),
+            (_, Ok(_)) => self.refuse(id, RefusalReason::Protocol, "the cluster is still bootstrapping"),
         }
         self.tell_service();
     }
@@ -446,8 +446,8 @@ impl Hub {
         let refused = Refused {
             reason: RefusalReason::NotLeader,
             detail: match &self.leader_address {
-                Some(address) => format!("this store node does not lead; {address} does"),
-                None => "this store node does not lead, and knows of none that does".to_owned(),
+                Some(address) => format!("this store node is not the leader; the leader is {address}"),
+                None => "this store node is not the leader, and no leader is known".to_owned(),
             },
             leader_address: self.leader_address.clone(),
         };

@@ -41,7 +41,7 @@ impl Hub {
         }
         if hello.resume_epoch.incarnation() < machine.newest_epoch().incarnation() {
             let detail =
-                format!("session {} is of a cluster before this one was founded anew", hello.resume_epoch);
+                format!("session {} was opened before the cluster was restored", hello.resume_epoch);
             self.refuse(id, RefusalReason::UnknownSession, &detail);
             return;
         }
@@ -49,13 +49,13 @@ impl Hub {
             // The frontend has read further in the log than this node. So another node leads, even if this one believes
             // that it does. An answer from here would make the frontend forget what was acknowledged to it meanwhile
             // (FO-905).
-            self.refuse(id, RefusalReason::NotLeader, "this node is behind the session: another one leads");
+            self.refuse(id, RefusalReason::NotLeader, "this node is behind the session: another node is the leader");
             return;
         }
         match machine.session(hello.resume_epoch) {
             None => self.refuse_shut_out(id, hello.resume_epoch, machine),
             Some(session) if session.frontend != frontend => {
-                let detail = format!("session {} is of frontend `{}`", hello.resume_epoch, session.frontend);
+                let detail = format!("session {} belongs to frontend `{}`", hello.resume_epoch, session.frontend);
                 self.refuse(id, RefusalReason::Forbidden, &detail);
             }
             Some(_) => {
@@ -69,8 +69,8 @@ impl Hub {
     /// with it the cluster's secret. The frontend asks again by itself.
     pub(super) fn send_stranger_away(&mut self, id: ConnectionId, frontend: &FrontendId) {
         let detail = format!(
-            "the network configuration does not name frontend `{frontend}`: add it to a [[relationship]] or to [auto]; it \
-             is let in then, without a restart"
+            "frontend `{frontend}` is not in the network configuration: add it to a [[relationship]] or \
+             to [auto]; no restart is needed"
         );
         self.refuse(id, RefusalReason::Forbidden, &detail);
     }
@@ -227,7 +227,7 @@ impl Hub {
     ) {
         let Some(connection) = self.connections.get(&id) else { return };
         let Some(stream) = connection.stream.as_ref() else {
-            self.refuse(id, RefusalReason::Protocol, "nothing may be said before Welcome");
+            self.refuse(id, RefusalReason::Protocol, "unexpected message before Welcome");
             return;
         };
         let (epoch, frontend) = (stream.epoch, connection.frontend.clone());
@@ -264,7 +264,7 @@ impl Hub {
                 self.refuse(
                     id,
                     RefusalReason::Protocol,
-                    "the message is of another session than the connection",
+                    "the message belongs to a different session",
                 );
             }
         }

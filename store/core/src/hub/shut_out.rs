@@ -16,10 +16,10 @@ impl Hub {
         // A delayed Hello opens a session that no process uses. It never sends a batch.
         if machine.sessions().any(|s| is_successor(&s) && s.applied_sequence.0 > 0 && !has_ended(&s)) {
             let detail =
-                "another process of this frontend's name began later, and serves: stop one of the two";
+                "a newer process is running under this frontend's name: stop one of the two";
             self.refuse(id, RefusalReason::Superseded, detail);
         } else {
-            let detail = format!("session {epoch} is unknown: it is dead for certain, or of another cluster");
+            let detail = format!("session {epoch} is unknown: it has fully expired or belongs to another cluster");
             self.refuse(id, RefusalReason::UnknownSession, &detail);
         }
     }

@@ -40,13 +40,13 @@ impl PartnerStatus {
 
     fn words(self) -> &'static str {
         match self {
-            Self::Serving => "serves",
-            Self::Loading => "starts or stops",
-            Self::Unheard => "is not heard, and may serve on by itself",
+            Self::Serving => "is up",
+            Self::Loading => "is starting or stopping",
+            Self::Unheard => "is down or disconnected (no heartbeat)",
             Self::Draining => "is being drained",
             Self::Stopped => "stopped cleanly",
             Self::DeclaredDown => "was declared down",
-            Self::NeverSeen => "was never seen",
+            Self::NeverSeen => "has never connected",
         }
     }
 }
@@ -179,12 +179,12 @@ impl RelationshipStates {
         for ((frontend, link), reason) in now.iter().filter(|(place, _)| !before.contains_key(*place)) {
             let mut partners = serving_partners(frontend, *link).into_iter();
             let is_served = partners.any(|partner| !now.contains_key(&(partner, *link)));
-            let then = if is_served { "its partner answers for it" } else { "no partner serves it" };
+            let then = if is_served { "its partner has taken over" } else { "no partner can take over" };
             let reason = format!("{reason}: {then}");
             news.push(JournalEvent::new(at, &subject(frontend, *link), "LINK-DOWN", &reason, true));
         }
         for (frontend, link) in before.keys().filter(|place| !now.contains_key(*place)) {
-            let reason = "the cause has been gone for long enough, or its link is configured no more";
+            let reason = "the link has recovered or was removed from the configuration";
             news.push(JournalEvent::new(at, &subject(frontend, *link), "LINK-UP", reason, false));
         }
         news

@@ -24,10 +24,10 @@ pub struct TraceId(pub u64);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TraceRefusal {
     /// This node does not lead. Frontends are connected to the leader only.
-    #[error("this store node does not lead")]
+    #[error("this store node is not the leader")]
     NotLeading,
     /// The largest number of traces is already running.
-    #[error("{TRACES_MAX} traces run already: end one, or wait until its time is over")]
+    #[error("{TRACES_MAX} traces are already running: stop one, or wait for one to finish")]
     TooMany,
 }
 

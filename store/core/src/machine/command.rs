@@ -207,7 +207,7 @@ pub enum CommandError {
     #[error("the entry cannot be decoded: {0}")]
     Decode(String),
     /// It has a command that this program does not know, or one that makes no sense.
-    #[error("the entry cannot be carried out: {0}")]
+    #[error("the entry cannot be applied: {0}")]
     Content(#[from] ConvertError),
 }
 
@@ -215,7 +215,7 @@ pub enum CommandError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FormatError {
     /// Written by a newer program.
-    #[error("format {0} is newer than this program's {FORMAT_VERSION}: upgrade this node")]
+    #[error("format {0} is newer than the supported format {FORMAT_VERSION}: upgrade this node")]
     Newer(u32),
     /// Written before the first release.
     #[error("format {0} was never released: the first released format is {FORMAT_FIRST}")]

@@ -97,20 +97,21 @@ pub enum Outcome {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum DeclareRefusal {
     /// The frontend has no session.
-    #[error("there is no session of that frontend: nothing waits for it")]
+    #[error("that frontend has no session, so there is nothing to do")]
     NoSession,
     /// All its sessions stopped cleanly, or were declared down before.
-    #[error("nothing is left to declare: its sessions stopped cleanly or were declared down before")]
+    #[error("nothing to declare: the frontend stopped cleanly or is already declared down")]
     NothingLeft,
     /// The configuration names it, so it may come back at any time.
-    #[error("the network configuration names that frontend: take it out first")]
+    #[error("that frontend is still in the network configuration: remove it there first")]
     Configured,
     /// None of its sessions is declared down.
     #[error("the frontend is not declared down")]
     NotDeclared,
     /// The session's promises are over: others may have its addresses.
     #[error(
-        "too late: its session is dead for certain and others may have its ranges; restart it, it comes back as new"
+        "too late: the session has fully expired and its ranges may have been reassigned; restart the \
+         frontend to open a new session"
     )]
     TooLate,
 }
@@ -119,7 +120,7 @@ pub enum DeclareRefusal {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NetworkRefusal {
     /// Another change of the configuration came first.
-    #[error("the configuration is at version {current}, not {expected}: read it again and repeat the change")]
+    #[error("the configuration is at version {current}, not {expected}: fetch it again and repeat the change")]
     Version {
         /// Version expected by the caller.
         expected: u64,
@@ -127,7 +128,7 @@ pub enum NetworkRefusal {
         current: u64,
     },
     /// It is not consistent.
-    #[error("the configuration is not consistent: {}", .0.join("; "))]
+    #[error("invalid configuration: {}", .0.join("; "))]
     Invalid(Vec<String>),
 }
 

@@ -25,10 +25,10 @@ pub(super) struct Reconfigure {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ReconfigureRefusal {
     /// No link ever had `reconfigure`, so no client has a key.
-    #[error("no client has a key: no link ever had `reconfigure`")]
+    #[error("no client has a Reconfigure key: `reconfigure` has never been enabled on a link")]
     NoKeys,
     /// The configuration has no such link or pool.
-    #[error("the link or pool is not in the configuration any more")]
+    #[error("the link or pool has been removed from the configuration")]
     Unknown,
 }
 

@@ -96,7 +96,7 @@ impl RowKey {
 
     /// Reads a key.
     pub(super) fn decode(key: &[u8]) -> Result<Self, String> {
-        let unknown = "of a family this program does not know: written by a newer one?";
+        let unknown = "unknown row type, possibly written by a newer release";
         Self::parse(key).ok_or_else(|| unknown.to_owned())
     }
 

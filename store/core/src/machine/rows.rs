@@ -268,7 +268,7 @@ impl Machine {
                     .server_duid_seed
                     .as_slice()
                     .try_into()
-                    .map_err(|_| "`server_duid_seed` is not 16 octets")?,
+                    .map_err(|_| "`server_duid_seed` is not 16 bytes")?,
             });
         }
         self.time = ClusterTime::from_millis(row.time_ms);

@@ -28,7 +28,7 @@ impl AdminService {
         };
         match self.propose(command).await? {
             Outcome::Declared(epochs) => {
-                let what = if request.withdraw { "not down after all" } else { "declared down" };
+                let what = if request.withdraw { "down declaration withdrawn" } else { "declared down" };
                 let mut replica = lock(&self.replica);
                 replica.note_event(frontend.as_str(), what, by, !request.withdraw);
                 replica.look_at_states();
@@ -51,9 +51,9 @@ impl AdminService {
         is_known(&replica, frontend)?;
         if must_be_silent && replica.hub.is_heard(frontend) {
             return Err(Status::failed_precondition(format!(
-                "`{frontend}` is being heard: it is not down. Stop it. If it will not stop, cut it off from its \
-                 clients first, and then from the store. Revoking its certificate is not enough: it would go on serving \
-                 for its whole autonomy"
+                "`{frontend}` is not down: it is still sending heartbeats. Stop it first. If you cannot, \
+                 disconnect it from its clients and then from the store. Revoking its certificate is not \
+                 enough, because it would keep serving until its autonomy ends"
             )));
         }
         Ok(replica.machine.newest_epoch())
@@ -129,7 +129,7 @@ impl AdminService {
                     super::warnings::of_stranger(&lock(&self.replica), &frontend)
                 };
                 if changed {
-                    let what = if request.on { "draining" } else { "serves again" };
+                    let what = if request.on { "draining" } else { "undrained" };
                     let mut replica = lock(&self.replica);
                     replica.note_event(frontend.as_str(), what, by, false);
                     replica.look_at_states();
@@ -199,7 +199,7 @@ fn to_free(replica: &Replica, address: u128, length: u32) -> Result<Option<(Pref
     let (Some(&prefix), None) = (meant.next(), meant.next()) else {
         let all = all.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
         return Err(Status::invalid_argument(format!(
-            "this address lies in {all}: write what is to be freed with its length"
+            "this address is part of {all}: specify the prefix to free, with its length"
         )));
     };
     let fixed = machine.reservation(prefix).and_then(|reservation| machine.fixed_lease(reservation));

@@ -35,9 +35,9 @@ impl AdminService {
             return Err(Status::unavailable(format!("{} is behind the other store nodes", self.name)));
         }
         let Ok(place) = Arc::clone(&self.backups).try_acquire_owned() else {
-            return Err(Status::unavailable(format!("{} is sending other backups", self.name)));
+            return Err(Status::unavailable(format!("{} is busy sending other backups", self.name)));
         };
-        tracing::info!(event = "backup_taken", "a backup is taken {by}");
+        tracing::info!(event = "backup_taken", "backup requested {by}");
         let (pieces, taken) = mpsc::channel(PIECES_UNDER_WAY);
         let node = self.node.clone();
         tokio::task::spawn_blocking(move || {
@@ -54,14 +54,14 @@ impl AdminService {
 fn send(node: &RaftNode<Replica>, pieces: &mpsc::Sender<Piece>) -> Result<(), Status> {
     let failed = |error: &dyn std::error::Error| Status::unavailable(error.to_string());
     let state =
-        node.state_copy().map_err(|e| failed(&e))?.ok_or_else(|| words::stopped("it was asked to"))?;
+        node.state_copy().map_err(|e| failed(&e))?.ok_or_else(|| words::stopped("shutdown requested"))?;
     let mut rows = state.rows().map_err(|e| failed(&e))?.peekable();
     let header = match rows.peek() {
         Some(Ok((_, first))) => header_of(first),
         Some(Err(error)) => return Err(failed(error)),
         None => None,
     };
-    let header = header.ok_or_else(|| Status::unavailable("this node belongs to no cluster yet"))?;
+    let header = header.ok_or_else(|| Status::unavailable("this node has not joined a cluster yet"))?;
     let send = |octets| pieces.blocking_send(Ok(v1::BackupPiece { octets })).map_err(|e| failed(&e));
     let mut encoder = Encoder::new(&header);
     for row in rows {

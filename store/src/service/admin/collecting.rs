@@ -56,7 +56,7 @@ pub(super) async fn collect(
         let changed = replica
             .changed_leases
             .take()
-            .ok_or_else(|| Status::unavailable("this node has loaded its state anew"))?;
+            .ok_or_else(|| Status::unavailable("this node reloaded its state during the request"))?;
         let machine = &replica.machine;
         let now =
             changed.iter().filter(|prefix| after.is_none_or(|last| **prefix <= last)).filter_map(|prefix| {

@@ -34,7 +34,7 @@ impl AdminService {
                 Question::Address(convert::address(octets, "address").map_err(|e| invalid(&e))?)
             }
             Some(Of::Duid(octets)) => Question::Client(Duid::new(octets).map_err(|e| invalid(&e))?),
-            None => return Err(Status::invalid_argument("name an address or a DUID")),
+            None => return Err(Status::invalid_argument("specify an address or a DUID")),
         };
         let (during, node, replica) = (during(request.during)?, self.name.clone(), Arc::clone(&self.replica));
         self.with_history(request.stale, move |history| {
@@ -83,8 +83,10 @@ impl AdminService {
         read: impl FnOnce(&History) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, Status> {
         let Some(history) = lock(&self.replica).history.clone() else {
+            // The console recognises "keeps no history", also from released nodes.
             let message = format!(
-                "{} keeps no history: write [history] with `keep` into the file of each store node, and restart them",
+                "{} keeps no history: set `keep` under [history] in each store node's file and restart \
+                 the nodes",
                 self.name
             );
             // Another node may answer a stale read.
@@ -107,7 +109,7 @@ impl AdminService {
 fn during(asked: Option<TimeSpan>) -> Result<TimeSpan, Status> {
     match asked.unwrap_or(span(0, u64::MAX)) {
         during if during.from_unix_ms <= during.until_unix_ms => Ok(during),
-        _ => Err(Status::invalid_argument("the span of time ends before it begins")),
+        _ => Err(Status::invalid_argument("the end time is before the start time")),
     }
 }
 

@@ -25,7 +25,8 @@ pub(super) fn bounded(items: usize, request: &impl Message) -> Result<(), Status
         return Ok(());
     }
     Err(Status::invalid_argument(format!(
-        "the request has {items} items in {octets} octets, and may have {HOSTS_AT_ONCE} in {OCTETS_MAX}: send it in pieces"
+        "request too large: {items} items and {octets} bytes exceed the limit of {HOSTS_AT_ONCE} items or \
+         {OCTETS_MAX} bytes; split it into smaller requests"
     )))
 }
 
@@ -41,7 +42,7 @@ pub(super) fn need_frontends_with_hosts(replica: &Replica) -> Result<(), Status>
         return Ok(());
     }
     Err(Status::failed_precondition(format!(
-        "frontends of an older release know neither such hosts nor such classes: upgrade {} first",
+        "older frontends do not support these host reservations or classes: upgrade {} first",
         words::listed(&Vec::from_iter(older))
     )))
 }
@@ -112,7 +113,8 @@ impl AdminService {
             let older = self.older_members(&replica.machine);
             if !older.is_empty() {
                 return Err(Status::failed_precondition(format!(
-                    "hosts cannot be changed until all store nodes run this release and answer: upgrade {} first",
+                    "host reservations cannot be changed until all store nodes run this release and are \
+                     reachable: upgrade {} first",
                     older.join(", ")
                 )));
             }
@@ -137,7 +139,7 @@ impl AdminService {
         }
         // A large import comes in full requests. These are only logged, or they would push all else out of the journal.
         if names.len() == HOSTS_AT_ONCE {
-            tracing::info!(event = "hosts_changed", "{} hosts were changed {by}", changed.len());
+            tracing::info!(event = "hosts_changed", "{} host reservations changed {by}", changed.len());
         } else if !changed.is_empty() {
             replica.note_event("hosts", &format!("changed: {}", words::listed(&changed)), by, false);
         }

@@ -29,7 +29,7 @@ impl AdminService {
         let lease = lease_covering(&replica.machine, address).ok_or_else(|| {
             let address = Ipv6Addr::from_bits(address);
             Status::not_found(format!(
-                "there is no record of {address}. It was never leased, or its record was dropped since"
+                "there is no record of {address}: it was never leased, or its record has been deleted"
             ))
         })?;
         Ok(view::lease(&replica, &lease))
@@ -71,7 +71,7 @@ impl Filter {
         let state = match request.state {
             0 => None,
             number => {
-                let unknown = |_| Status::invalid_argument(format!("{number} is not a state of a lease"));
+                let unknown = |_| Status::invalid_argument(format!("{number} is not a valid lease state"));
                 Some(LeaseState::try_from(number).map_err(unknown)?)
             }
         };

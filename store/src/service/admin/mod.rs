@@ -37,6 +37,7 @@ use super::leader::AdminCommand;
 use super::replica::{Replica, SharedReplica, lock};
 use crate::raft::{NodeMetrics, NodeRole, RaftNode, ReadError};
 use leasehold_proto::identity::{Role, require_role};
+use leasehold_proto::unavailable::Unavailable;
 use leasehold_store_core::machine::{Command, FORMAT_VERSION, Machine, Outcome};
 use std::sync::Arc;
 use std::time::Duration;
@@ -110,7 +111,7 @@ impl AdminService {
     pub(super) async fn propose(&self, command: Command) -> Result<Outcome, Status> {
         let (reply, outcome) = oneshot::channel();
         let sent = self.commands.send(AdminCommand { command, reply }).await;
-        let stops = || words::stopped("it was asked to");
+        let stops = || words::stopped("shutdown requested");
         sent.map_err(|_| stops())?;
         match tokio::time::timeout(ANSWER_TIMEOUT, outcome).await {
             Ok(Ok(Ok(outcome))) => Ok(outcome),
@@ -118,8 +119,9 @@ impl AdminService {
             Ok(Err(_)) => Err(stops()),
             Err(_) => {
                 let why = words::no_quorum(&self.node.metrics_now());
-                Err(Status::unavailable(format!(
-                    "not done within {} s, and it may be yet: look before asking again. {}",
+                Err(Unavailable::OutcomeUnknown.status(format!(
+                    "timed out after {} s, but the change may still be applied: take a look before asking \
+                     again ({})",
                     ANSWER_TIMEOUT.as_secs(),
                     why.message()
                 )))

@@ -57,13 +57,13 @@ impl AdminService {
     ) -> Result<v1::RepeatNamesAnswer, Status> {
         if order.addresses.len() > NAMES_AT_ONCE {
             return Err(Status::invalid_argument(format!(
-                "one call takes at most {NAMES_AT_ONCE} addresses"
+                "a request can contain at most {NAMES_AT_ONCE} addresses"
             )));
         }
         self.lead(words::no_quorum).await?;
         self.need_present_release()?;
         let (what, is_last) = (
-            if order.forget { "removals given up" } else { "updates repeated" },
+            if order.forget { "removals abandoned" } else { "updates retried" },
             order.addresses.len() < NAMES_AT_ONCE,
         );
         let changed = match self.propose(Command::RepeatNames(order)).await? {

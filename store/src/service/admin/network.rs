@@ -23,7 +23,7 @@ const REFUSAL_LINE_LEN: usize = 400;
 /// A refusal with one line for each error. It has as many lines as fit into the headers that carry a status.
 fn refusal(refused: NetworkRefusal) -> Status {
     let NetworkRefusal::Invalid(errors) = refused else { return Status::aborted(refused.to_string()) };
-    let mut text = "the configuration is not consistent:".to_owned();
+    let mut text = "invalid configuration:".to_owned();
     let mut errors = errors.into_iter();
     while text.len() < REFUSAL_LEN
         && let Some(error) = errors.next()
@@ -45,11 +45,11 @@ impl AdminService {
         caller: &Caller,
     ) -> Result<v1::ApplyNetworkAnswer, Status> {
         if request.network.is_none() {
-            return Err(Status::invalid_argument("the request carries no configuration"));
+            return Err(Status::invalid_argument("the request contains no configuration"));
         }
         if request.note.len() > NOTE_LEN_MAX {
             let len = request.note.len();
-            let message = format!("the note has {len} octets, and may have {NOTE_LEN_MAX}: shorten it");
+            let message = format!("the note is too long: {len} bytes, and the limit is {NOTE_LEN_MAX}");
             return Err(Status::invalid_argument(message));
         }
         self.lead(words::no_quorum).await?;
@@ -67,7 +67,7 @@ impl AdminService {
         let command = Command::ApplyNetwork { expected_version, network: Box::new(network), about };
         match self.propose(command).await? {
             Outcome::NetworkApplied { version } => {
-                let what = format!("version {version} is in force");
+                let what = format!("version {version} applied");
                 lock(&self.replica).note_event("network", &what, &super::super::audit::by(caller), false);
                 Ok(v1::ApplyNetworkAnswer { version, ..answer })
             }
@@ -112,7 +112,7 @@ impl AdminService {
         let machine = &replica.machine;
         let Some(in_force) = machine.network() else {
             let message =
-                "no network configuration was applied yet: use `leasehold admin network apply FILE`";
+                "no network configuration has been applied yet: run `leasehold admin network apply FILE`";
             return Err(Status::not_found(message));
         };
         let network = if version == 0 { machine.written_network() } else { machine.version(version) };

@@ -57,7 +57,7 @@ impl Lists {
         }
         if all.len() >= LISTS_MAX {
             return Err(Status::resource_exhausted(format!(
-                "{LISTS_MAX} lists of leases are being read at this node: try again in a minute"
+                "this node already has {LISTS_MAX} lease listings in progress: try again in a minute"
             )));
         }
         all.insert(id, Kept { caller, list, until: Instant::now() + KEPT_FOR, is_read: false });
@@ -82,13 +82,14 @@ impl Lists {
 
     /// The number of the list that a token names, the list, and the place in it.
     fn find(&self, token: &[u8]) -> Result<(u64, Arc<List>, usize), Status> {
-        let bad = || Status::invalid_argument("`page_token` is not the `next_page_token` of an answer");
+        let bad = || Status::invalid_argument("invalid `page_token`: pass the `next_page_token` of the previous response");
         let (id, from) = token.split_first_chunk().ok_or_else(bad)?;
         let (id, from) = (u64::from_be_bytes(*id), u64::from_be_bytes(from.try_into().map_err(|_| bad())?));
         let mut all = self.all();
         let kept = all.get_mut(&id).ok_or_else(|| {
             Status::out_of_range(
-                "this node does not keep that list of leases: another node began it, a minute has passed, or you began too many others. Begin anew",
+                "`page_token` has expired: it is from another node, was unused for a minute, or you \
+                 started too many other listings. Restart from the first page",
             )
         })?;
         kept.until = Instant::now() + KEPT_FOR;

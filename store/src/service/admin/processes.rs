@@ -4,7 +4,7 @@ use super::super::replica::Replica;
 use super::words::listed;
 use leasehold_proto::identity::Role;
 use leasehold_proto::process::{release_order, unix_ms};
-use leasehold_proto::v1::{HeardProcess, ProcessInfo};
+use leasehold_proto::v1::{HeardProcess, ProcessInfo, Warning, WarningCode};
 use std::collections::BTreeMap;
 
 /// Processes by their names.
@@ -32,12 +32,13 @@ pub(super) fn heard(replica: &Replica, mut nodes: Processes, own: &str) -> Vec<H
 }
 
 /// The warnings about the store nodes, and about the frontends that are heard.
-pub(super) fn warnings(replica: &Replica, nodes: &Processes) -> Vec<String> {
+pub(super) fn warnings(replica: &Replica, nodes: &Processes) -> Vec<Warning> {
     let frontends = frontends_heard(replica);
     let all = nodes.iter().chain(&frontends);
     let problems =
-        all.flat_map(|(name, process)| process.problems.iter().map(move |p| format!("{name}: {p}")));
-    problems.chain(mixed_releases(nodes, &frontends)).collect()
+        all.flat_map(|(name, process)| process.coded_problems.iter().map(move |p| Warning { code: p.code, subject: name.clone(), text: format!("{name}: {}", p.text) }));
+    let mixed = mixed_releases(nodes, &frontends).map(|text| Warning::new(WarningCode::UpgradeIncomplete, text));
+    problems.chain(mixed).collect()
 }
 
 /// Says what to upgrade next, if not all processes run one release.
@@ -57,7 +58,8 @@ fn mixed_releases(nodes: &Processes, frontends: &Processes) -> Option<String> {
         return (!old_frontends.is_empty()).then(next);
     }
     let advice = if old_frontends.len() < frontends.len() {
-        "A frontend is newer than they are, and a store may turn such a one away: upgrade them before any other frontend"
+        "A frontend is newer than these nodes and may be rejected: upgrade the nodes before any other \
+         frontend"
     } else {
         "Upgrade them before any frontend"
     };
@@ -82,7 +84,7 @@ mod tests {
             told([new, old], [old, old]),
             "not all store nodes run 0.10.0: s2 (0.9.0). Upgrade them before any frontend"
         );
-        assert!(told([old, old], [new, old]).contains("A frontend is newer than they are"));
+        assert!(told([old, old], [new, old]).contains("A frontend is newer than these nodes"));
         assert_eq!(
             told([new, new], [new, old]),
             "not all frontends run 0.10.0: upgrade f2 (0.9.0), one at a time"

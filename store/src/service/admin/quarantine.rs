@@ -32,7 +32,7 @@ impl AdminService {
             };
             let Some(pool) = machine.pool(lease.pool) else {
                 return Err(Status::failed_precondition(format!(
-                    "{} is a fixed lease: change its host, or remove it (`leasehold admin hosts`)",
+                    "{} is a fixed lease: change or remove its host reservation (`leasehold admin hosts`)",
                     lease.prefix
                 )));
             };
@@ -45,17 +45,17 @@ impl AdminService {
         let mut replica = lock(&self.replica);
         let state = replica.machine.lease(prefix).map_or("not leased", |lease| lease.state.name());
         let what = match (outcome, act) {
-            (Outcome::Quarantined(true), QuarantineAct::End) => "lease taken back".to_owned(),
+            (Outcome::Quarantined(true), QuarantineAct::End) => "lease revoked".to_owned(),
             (Outcome::Quarantined(true), QuarantineAct::Lift) => "quarantine lifted".to_owned(),
             (Outcome::Quarantined(true), QuarantineAct::Hold(u64::MAX)) => {
-                "in quarantine without end".to_owned()
+                "quarantined indefinitely".to_owned()
             }
             (Outcome::Quarantined(true), QuarantineAct::Hold(ms)) => {
-                format!("in quarantine for {}", span_words(ms))
+                format!("quarantined for {}", span_words(ms))
             }
             (Outcome::Quarantined(false), QuarantineAct::Lift) => {
                 return Err(Status::failed_precondition(format!(
-                    "{prefix} is in no quarantine: it is {state}"
+                    "{prefix} is not quarantined: it is {state}"
                 )));
             }
             (Outcome::Quarantined(false), _) => {
@@ -81,4 +81,4 @@ impl AdminService {
     }
 }
 
-const RESERVE: &str = "To keep clients off an address, reserve it for a host (`leasehold admin hosts add`)";
+const RESERVE: &str = "To stop an address from being assigned, reserve it (`leasehold admin hosts add`)";

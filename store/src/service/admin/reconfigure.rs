@@ -21,7 +21,7 @@ impl AdminService {
         }
         let mut octets = [0; ReconfigureSecret::LEN];
         getrandom::fill(&mut octets).map_err(|error| {
-            Status::unavailable(format!("the system gives no random numbers for clients' keys: {error}"))
+            Status::unavailable(format!("cannot get random numbers for Reconfigure keys: {error}"))
         })?;
         match self.propose(Command::KeepSecret(ReconfigureSecret::new(octets))).await? {
             Outcome::SecretKept { .. } => Ok(()),
@@ -35,7 +35,7 @@ impl AdminService {
         by: &str,
     ) -> Result<v1::ReconfigureAnswer, Status> {
         let message = ReconfigureMessage::try_from(request.message)
-            .map_err(|_| Status::invalid_argument("ask for renew, rebind or information-request"))?;
+            .map_err(|_| Status::invalid_argument("the message type must be renew, rebind or information-request"))?;
         self.lead(words::no_quorum).await?;
         let (whom, subject) = self.whom(request)?;
         let mut filter = v1::ListLeasesRequest { state: v1::LeaseState::Active.into(), ..Default::default() };
@@ -49,7 +49,7 @@ impl AdminService {
         let leases = leases::count_reconfigurable(&self.replica, &filter).await;
         match self.propose(Command::Reconfigure { whom, message }).await? {
             Outcome::ReconfigureOrdered { number } => {
-                let what = format!("asked for {}", words::message(message));
+                let what = format!("asked to send {}", words::message(message));
                 lock(&self.replica).note_event(&subject, &what, by, false);
                 Ok(v1::ReconfigureAnswer { number, leases })
             }
@@ -64,7 +64,7 @@ impl AdminService {
         let network = replica.machine.network();
         match &request.whom {
             None | Some(Whom::Everyone(false)) => {
-                Err(Status::invalid_argument("name a client, a link or a pool, or all clients"))
+                Err(Status::invalid_argument("specify a client, a link, a pool, or all clients"))
             }
             Some(Whom::Everyone(true)) => Ok((ReconfigureWhom::Everyone, "all clients".to_owned())),
             Some(Whom::Duid(octets)) => {
@@ -75,7 +75,7 @@ impl AdminService {
                 let link = network.and_then(|n| n.links.iter().find(|l| l.name == *name));
                 let link = link.ok_or_else(|| words::unknown_link(network, name))?;
                 if !link.reconfigure {
-                    let reason = format!("link `{name}` has no `reconfigure`: its clients are not asked");
+                    let reason = format!("`reconfigure` is not enabled on link `{name}`");
                     return Err(Status::failed_precondition(reason));
                 }
                 Ok((ReconfigureWhom::Link(link.id), format!("clients of link {name}")))

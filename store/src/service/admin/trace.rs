@@ -6,6 +6,7 @@
 use super::super::replica::lock;
 use super::super::traces::Tracing;
 use super::{AdminService, words};
+use leasehold_proto::unavailable::Unavailable;
 use leasehold_proto::trace::TracedClient;
 use leasehold_proto::v1;
 use leasehold_store_core::hub::TraceRefusal;
@@ -20,13 +21,13 @@ const SPAN_MAX: Duration = Duration::from_secs(24 * 3600);
 impl AdminService {
     pub(super) async fn trace_client(&self, request: &v1::TraceRequest, by: &str) -> Result<Tracing, Status> {
         let client =
-            request.client.as_ref().ok_or_else(|| Status::invalid_argument("whom to trace is not said"))?;
+            request.client.as_ref().ok_or_else(|| Status::invalid_argument("specify the client to trace"))?;
         let client = TracedClient::try_from(client).map_err(|e| Status::invalid_argument(e.to_string()))?;
         let span = Duration::from_millis(request.span_ms);
         if span.is_zero() || span > SPAN_MAX {
             let hours = SPAN_MAX.as_secs() / 3600;
             return Err(Status::invalid_argument(format!(
-                "a trace lasts longer than 0 and at most {hours} h"
+                "the trace duration must be greater than 0 and at most {hours} h"
             )));
         }
         self.lead(words::no_quorum).await?;
@@ -36,11 +37,11 @@ impl AdminService {
                 // It led a moment ago.
                 TraceRefusal::NotLeading => match self.node.metrics().borrow().leader.as_ref() {
                     Some(leader) => words::not_leader(leader),
-                    None => Status::unavailable("the store's leader changes: try again in a second"),
+                    None => Unavailable::Election.status("no store node leads the cluster: try again in a second"),
                 },
                 TraceRefusal::TooMany => Status::resource_exhausted(refusal.to_string()),
             })?;
-        tracing::info!(event = "trace_begun", trace = id.0, %by, "a client is being traced");
+        tracing::info!(event = "trace_begun", trace = id.0, %by, "client trace started");
         Ok(Tracing { replica: Arc::clone(&self.replica), id, answers, until })
     }
 }

@@ -9,6 +9,7 @@ use super::view::{is_reachable, relationships};
 use super::words;
 use crate::raft::NodeMetrics;
 use leasehold_proto::session::InterfaceHealth;
+use leasehold_proto::v1::{Warning, WarningCode};
 use leasehold_proto::words::{FrontendId, LinkId};
 use leasehold_store_core::hub::{NEARLY_FULL_PERCENT, PartnerStatus};
 use leasehold_store_core::machine::{PoolFill, SessionView};
@@ -23,8 +24,8 @@ pub(in crate::service) fn all(
     metrics: &NodeMetrics,
     nodes: &Processes,
     older: &[String],
-) -> Vec<String> {
-    let mut warnings: Vec<String> = silent_nodes(metrics).into_iter().collect();
+) -> Vec<Warning> {
+    let mut warnings = coded(WarningCode::NodesUnreachable, silent_nodes(metrics));
     if replica.hub.is_leading() {
         let is_draining = |name: &str| replica.machine.draining().any(|frontend| frontend.as_str() == name);
         let unserved = relationships(replica).into_iter().filter(|r| !r.primary_live && !r.secondary_live);
@@ -32,41 +33,46 @@ pub(in crate::service) fn all(
         let may_serve = |name: &str| {
             FrontendId::new(name).is_ok_and(|f| statuses.get(&f) == Some(&PartnerStatus::Unheard))
         };
-        warnings.extend(unserved.map(|r| {
+        let unserved = unserved.map(|r| {
             if may_serve(&r.primary) || may_serve(&r.secondary) {
                 return format!(
-                    "the store hears no frontend of {}: {}. Do not restart them before `leasehold frontend-status` on their \
-                     machines has said how they stand",
+                    "no frontend of relationship {} is sending heartbeats: {}. Run `leasehold \
+                     frontend-status` on their machines before you restart them",
                     r.name, r.reason
                 );
             }
             // A drained frontend still renews.
             let clients =
                 if is_draining(&r.primary) || is_draining(&r.secondary) { "new clients" } else { "clients" };
-            format!("nobody serves the {clients} of {}: {}", r.name, r.reason)
-        }));
-        warnings.extend(unserved_links(replica));
+            format!("no frontend serves the {clients} of relationship {}: {}", r.name, r.reason)
+        });
+        warnings.extend(coded(WarningCode::RelationshipDown, unserved));
+        warnings.extend(coded(WarningCode::LinkDown, unserved_links(replica)));
         warnings.extend(full_pools(replica));
-        warnings.extend(names_not_updated(replica));
-        warnings.extend(doubled(replica));
-        warnings.extend(open_interfaces(replica));
+        warnings.extend(coded(WarningCode::DnsUpdatesFailing, names_not_updated(replica)));
+        warnings.extend(coded(WarningCode::DuplicateFrontend, doubled(replica)));
+        warnings.extend(coded(WarningCode::RelaysUnrestricted, open_interfaces(replica)));
         if let Some(network) = replica.machine.network() {
             let links = network.links.iter().map(|link| link.name.as_str()).collect();
-            warnings.extend(unknown_links(replica, &links));
+            warnings.extend(coded(WarningCode::UnknownLink, unknown_links(replica, &links)));
         }
-        warnings.extend((!older.is_empty()).then(|| words::older_members(older)));
+        warnings.extend(coded(WarningCode::UpgradeIncomplete, (!older.is_empty()).then(|| words::older_members(older))));
     }
     warnings.extend(processes::warnings(replica, nodes));
     warnings
 }
 
+fn coded(code: WarningCode, texts: impl IntoIterator<Item = String>) -> Vec<Warning> {
+    texts.into_iter().map(|text| Warning::new(code, text)).collect()
+}
+
 fn names_not_updated(replica: &Replica) -> impl Iterator<Item = String> {
     let waiting = replica
         .zones_held_up()
-        .map(|(zone, problem)| format!("the DNS updates of zone {zone} wait: {problem}"));
+        .map(|(zone, problem)| format!("DNS updates for zone {zone} are stalled: {problem}"));
     let refused = replica.machine.name_counts().refused;
     waiting.chain((refused > 0).then(|| {
-        format!("DNS servers have refused {refused} names: see `leasehold admin names --unfinished`")
+        format!("DNS servers refused updates for {refused} names: see `leasehold admin names --unfinished`")
     }))
 }
 
@@ -75,9 +81,9 @@ fn silent_nodes(metrics: &NodeMetrics) -> Option<String> {
     let voters = metrics.members.iter().filter(|member| member.voter);
     let silent = voters.clone().filter(|member| !is_reachable(metrics, member));
     let names: Vec<&str> = silent.map(|member| member.node.name.as_str()).collect();
-    let verb = if names.len() == 1 { "does" } else { "do" };
+    let verb = if names.len() == 1 { "is" } else { "are" };
     (!names.is_empty()).then(|| {
-        format!("{} of {} store nodes {verb} not answer: {}", names.len(), voters.count(), names.join(", "))
+        format!("{} of {} store nodes {verb} unreachable: {}", names.len(), voters.count(), names.join(", "))
     })
 }
 
@@ -102,7 +108,7 @@ fn unserved_links(replica: &Replica) -> Vec<String> {
             };
             let who = match partners().find(serves) {
                 Some(alone) => format!("only {alone} serves"),
-                None => "nobody serves".to_owned(),
+                None => "no frontend serves".to_owned(),
             };
             let name = network.link(link).map_or("", |link| link.name.as_str());
             warnings.push(format!("{who} the clients on link {name}: {}", reasons.join("; ")));
@@ -112,21 +118,23 @@ fn unserved_links(replica: &Replica) -> Vec<String> {
 }
 
 /// Pools that have hardly anything left for new clients.
-fn full_pools(replica: &Replica) -> Vec<String> {
+fn full_pools(replica: &Replica) -> Vec<Warning> {
     let full = replica.full_pools.fills(&replica.machine).filter(|pool| pool.reaches(NEARLY_FULL_PERCENT));
-    let mut full: Vec<String> = full
+    let mut full: Vec<Warning> = full
         .map(|PoolFill { name, used, slots, .. }| {
-            format!(
-                "pool {name} is full, or nearly: {used} of {slots} are leased, reserved or not free again yet. Make it larger, or its \
-                 leases shorter"
-            )
+            let text = format!(
+                "pool {name} is full or nearly full: {used} of {slots} are leased, reserved or waiting to \
+                 be freed. Enlarge the pool or shorten its lifetimes"
+            );
+            Warning { subject: name.to_owned(), ..Warning::new(WarningCode::PoolFull, text) }
         })
         .collect();
-    full.sort();
+    full.sort_by(|a, b| a.subject.cmp(&b.subject));
     if full.len() > FULL_SHOWN {
         let more = full.len() - FULL_SHOWN;
         full.truncate(FULL_SHOWN);
-        full.push(format!("{more} more pools are full, or nearly: `leasehold admin pools` lists all"));
+        let text = format!("{more} more pools are full or nearly full: see `leasehold admin pools`");
+        full.push(Warning::new(WarningCode::PoolFull, text));
     }
     full
 }
@@ -141,8 +149,8 @@ fn doubled(replica: &Replica) -> impl Iterator<Item = String> {
         sessions.into_iter().filter(move |s| !s.current && !s.closed && current.contains(&s.frontend));
     older.map(|session| {
         format!(
-            "two processes run under the name {}: only the one that took it last gives new leases. Stop the other, or give \
-             it another name and certificate",
+            "two processes run under the name {}, and only the newer one assigns new leases. Stop the \
+             older one, or give it its own name and certificate",
             session.frontend
         )
     })
@@ -162,8 +170,9 @@ fn open_interfaces(replica: &Replica) -> Vec<String> {
     let mut open: Vec<String> = open
         .map(|(frontend, interface)| {
             format!(
-                "{frontend}: every host on interface {} can play relay, and so take and release leases of any link. Let \
-                 relays speak by an interface of their own, or name them under [server] relays in the network file",
+                "{frontend}: any host on interface {} can impersonate a relay and obtain or release \
+                 leases on any link. Use a separate interface for relays, or list them under [server] \
+                 relays in the network file",
                 interface.name
             )
         })
@@ -184,8 +193,9 @@ pub(super) fn unknown_links(replica: &Replica, links: &BTreeSet<&str>) -> Vec<St
     let mut unknown: Vec<String> = unknown
         .map(|(frontend, InterfaceHealth { name, link, .. })| {
             format!(
-                "{frontend}: interface {name} has `link = \"{link}\"`, and the network has no link of this name: clients there \
-                 get no answer. Change the name in one of the two files"
+                "{frontend}: interface {name} has `link = \"{link}\"`, but the network has no link of \
+                 this name, so its clients are not served. Correct the frontend's file or the network \
+                 file"
             )
         })
         .collect();
@@ -202,8 +212,8 @@ pub(super) fn of_draining(replica: &Replica, frontend: &FrontendId) -> Vec<Strin
         relationships.filter(|r| r.has_partner(frontend) && !r.partner_of(frontend).is_some_and(serves));
     left.map(|r| {
         format!(
-            "nobody else serves {}: its new clients get no answer until `leasehold admin frontend undrain {frontend}`, or \
-             until a partner is back",
+            "no other frontend serves relationship {}: new clients will get no lease until a partner is \
+             up or you run `leasehold admin frontend undrain {frontend}`",
             r.name
         )
     })
@@ -215,7 +225,8 @@ pub(super) fn of_stranger(replica: &Replica, frontend: &FrontendId) -> Vec<Strin
     let is_stranger = replica.machine.network().is_some() && !replica.machine.names(frontend);
     let words = || {
         format!(
-            "the network configuration does not name {frontend}, so it serves nobody: add it to a [[relationship]] or to [auto]"
+            "{frontend} is not in the network configuration and serves no clients: add it to a \
+             [[relationship]] or to [auto]"
         )
     };
     is_stranger.then(words).into_iter().collect()

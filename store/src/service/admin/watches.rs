@@ -44,7 +44,7 @@ impl AdminService {
             self.lead(words::no_quorum).await?;
             if is_ahead() {
                 return Err(Status::out_of_range(format!(
-                    "there is no event {}: the numbers may have begun anew, as after a restore",
+                    "there is no event {}: the numbering may have restarted after a restore",
                     after.number
                 )));
             }
@@ -57,7 +57,7 @@ impl AdminService {
         let now = lock(&self.replica).revision();
         if after.is_some_and(|after| (after.incarnation, after.index) > (now.incarnation, now.index)) {
             return Err(Status::unavailable(
-                "it has not come to that revision: ask another node, or leave `after` out",
+                "this node has not reached that revision: try another node, or omit `after`",
             ));
         }
         self.watch(send_pools)
@@ -82,14 +82,14 @@ impl AdminService {
 fn events_after(replica: &Replica, after: v1::EventPosition) -> Result<v1::EventPiece, Status> {
     if after.incarnation != replica.revision().incarnation {
         return Err(Status::out_of_range(
-            "the cluster was founded anew since, and so were its events: begin anew",
+            "the cluster has been restored: restart the watch",
         ));
     }
     let events: Vec<_> =
         replica.machine.events_after(after.number).take(PIECE_EVENTS).map(event_info).collect();
     if let Some(first) = events.first().filter(|first| after.number > 0 && first.number - 1 > after.number) {
         return Err(Status::out_of_range(format!(
-            "the oldest event that is kept is {}: begin anew",
+            "the oldest retained event is {}: restart the watch",
             first.number
         )));
     }

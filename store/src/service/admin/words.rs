@@ -8,6 +8,7 @@ use super::view::is_reachable;
 use crate::raft::{MemberMetrics, NodeAddress, NodeMetrics, NodeRole, ProposeError};
 use leasehold_proto::network::Network;
 use leasehold_proto::reconfigure::ReconfigureMessage;
+use leasehold_proto::unavailable::Unavailable;
 use leasehold_store_core::machine::Outcome;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use tonic::metadata::AsciiMetadataValue;
 /// Another node must be asked. The metadata have its address.
 pub(super) fn not_leader(leader: &NodeAddress) -> Status {
     let mut status =
-        Status::failed_precondition(format!("this store node does not lead: ask the leader, {leader}"));
+        Status::failed_precondition(format!("this store node is not the leader: the leader is {leader}"));
     if let Ok(address) = AsciiMetadataValue::try_from(leader.address.as_str()) {
         status.metadata_mut().insert(LEADER_METADATA, address);
     }
@@ -34,44 +35,46 @@ pub(super) fn no_quorum(metrics: &NodeMetrics) -> Status {
     if metrics.role != NodeRole::Leader && there.len() >= needed.min(voters.len()) {
         let mut others: Vec<&str> = voters.iter().filter(|m| !own(m)).map(|m| m.node.name.as_str()).collect();
         others.sort_unstable();
-        return Status::unavailable(match others.is_empty() {
-            true => {
-                "this store node is in no cluster yet: it waits for the others of its [[store.node]] list"
-                    .into()
-            }
-            false => format!(
-                "no store node leads at the moment: try again in a second. If this lasts, fewer than {needed} of {} \
-                 store nodes run and reach each other: look after {}",
+        return match others.is_empty() {
+            true => Status::unavailable(
+                "this store node has not joined a cluster yet: it is waiting for the other nodes listed \
+                 under [[store.node]]",
+            ),
+            false => Unavailable::Election.status(format!(
+                "no store node leads the cluster: try again in a second. If this persists, fewer than \
+                 {needed} of {} store nodes are up and connected: check {}",
                 voters.len(),
                 others.join(", ")
-            ),
-        });
+            )),
+        };
     }
     if there.len() >= needed {
-        return Status::unavailable(
-            "the store nodes did not agree in time: they are slow or were cut off for a moment; try again",
+        return Unavailable::Election.status(
+            "the store nodes did not agree in time because of a slow disk or a network interruption: try \
+             again",
         );
     }
     missing.sort_by(|a, b| a.node.name.cmp(&b.node.name));
     let missing: Vec<&str> = missing.iter().map(|m| m.node.name.as_str()).collect();
     Status::unavailable(format!(
-        "{} of {} store nodes answer{}, {needed} are needed; missing: {}",
+        "no quorum: {} of {} store nodes {} reachable, {needed} are needed; missing: {}",
         there.len(),
         voters.len(),
-        if there.len() == 1 { "s" } else { "" },
+        if there.len() == 1 { "is" } else { "are" },
         missing.join(", ")
     ))
 }
 
 /// This node is still joining, and knows too little about the others.
 pub(super) fn joining() -> Status {
-    Status::unavailable("this store node is joining the cluster: ask another one, or try again in a moment")
+    Status::unavailable("this store node is joining the cluster: try another node, or try again shortly")
 }
 
 /// Like [`no_quorum`], for a read. Any node can answer a read from its own state, if stale data will do.
 pub(super) fn no_quorum_to_read(metrics: &NodeMetrics) -> Status {
     let why = no_quorum(metrics);
-    Status::unavailable(format!("{}; `leasehold admin --stale` shows what this node knows", why.message()))
+    let message = format!("{}; use `leasehold admin --stale` to read this node's local state", why.message());
+    Status::with_metadata(why.code(), message, why.metadata().clone())
 }
 
 /// A change that was not made, or of which this is unknown.
@@ -81,12 +84,13 @@ pub(super) fn not_committed(error: &ProposeError, metrics: &NodeMetrics) -> Stat
         ProposeError::NotLeader { leader: Some(leader) } if metrics.leader.is_some() => not_leader(leader),
         ProposeError::NotLeader { .. } => no_quorum(metrics),
         ProposeError::TooLarge { bytes, limit } => Status::invalid_argument(format!(
-            "this is too much for one change: {} MiB, and the store takes {}",
+            "the change is too large: {} MiB, and the limit is {} MiB",
             mib(bytes),
             mib(limit)
         )),
-        ProposeError::Unknown => Status::unavailable(
-            "the store's leader changed meanwhile, and whether this was done is not known: look before asking again",
+        ProposeError::Unknown => Unavailable::OutcomeUnknown.status(
+            "the leader changed, so the request may or may not have been applied: take a look before \
+             asking again",
         ),
         ProposeError::Stopped(reason) => stopped(reason),
     }
@@ -95,15 +99,16 @@ pub(super) fn not_committed(error: &ProposeError, metrics: &NodeMetrics) -> Stat
 /// An upgrade is not finished. Names the nodes that are left.
 pub(super) fn older_members(names: &[String]) -> String {
     format!(
-        "this cannot be changed until all store nodes run this release: {} {} an older one, or did not answer yet",
+        "upgrade incomplete: configuration changes are blocked until all store nodes run this release; {} \
+         {} not upgraded or not reachable",
         names.join(", "),
-        if names.len() == 1 { "runs" } else { "run" }
+        if names.len() == 1 { "is" } else { "are" }
     )
 }
 
 /// The node is stopping.
 pub(super) fn stopped(reason: &str) -> Status {
-    Status::unavailable(format!("this store node stops ({reason}): ask another one"))
+    Unavailable::OutcomeUnknown.status(format!("requests are refused while this store node stops ({reason}): try another node"))
 }
 
 /// The most names that are listed when a name is not found.
@@ -115,12 +120,12 @@ pub(super) fn unknown<'n>(kind: &str, name: &str, known: impl Iterator<Item = &'
     let is_part = |other: &&&str| **other != name && super::view::is_meant(other, name);
     let parts: Vec<&str> = known.iter().filter(is_part).copied().collect();
     if !parts.is_empty() {
-        return Status::not_found(format!("`{name}` is in force in parts: name one of {}", listed(&parts)));
+        return Status::not_found(format!("`{name}` is split into shards: specify one of {}", listed(&parts)));
     }
     let known: Vec<&str> = known.into_iter().collect();
     Status::not_found(match known.is_empty() {
-        true => format!("there is no {kind} `{name}`, nor any other yet"),
-        false => format!("there is no {kind} `{name}`; there are {}", listed(&known)),
+        true => format!("there is no {kind} `{name}`; none exists yet"),
+        false => format!("there is no {kind} `{name}`; available: {}", listed(&known)),
     })
 }
 
@@ -147,16 +152,16 @@ pub(super) fn no_version(wanted: u64, in_force: u64, kept: impl DoubleEndedItera
     let before = kept.iter().rev().find(|number| **number < wanted);
     match (before, kept.first()) {
         _ if wanted > in_force => {
-            format!("there is no version {wanted} of the network yet: version {in_force} is in force")
+            format!("there is no version {wanted} of the network configuration: the current version is {in_force}")
         }
         (Some(before), _) => format!(
-            "version {wanted} of the network was a step of [auto], which the store took after version {before}"
+            "version {wanted} was created automatically by [auto]: use version {before}"
         ),
         (None, Some(first)) => {
-            format!("version {wanted} of the network is not kept any more: the oldest one kept is {first}")
+            format!("version {wanted} of the network configuration is no longer retained: the oldest is {first}")
         }
         (None, None) => {
-            "no versions of the network are kept before all store nodes run this release".to_owned()
+            "earlier network versions are retained only once all store nodes run this release".to_owned()
         }
     }
 }
@@ -165,10 +170,10 @@ pub(super) fn no_version(wanted: u64, in_force: u64, kept: impl DoubleEndedItera
 pub(super) fn unexpected(outcome: &Outcome) -> Status {
     match outcome {
         Outcome::NotFounded | Outcome::RestoringUnfinished => Status::unavailable(
-            "the cluster is not founded yet: its first store node does that as it starts; try again",
+            "the cluster is still bootstrapping: try again",
         ),
         _ => Status::internal(
-            "the store answered another question than was asked: do all store nodes run the same release?",
+            "unexpected result from the store: check that all store nodes run the same release",
         ),
     }
 }
@@ -206,11 +211,11 @@ mod tests {
     fn a_name_that_is_not_there_is_answered_with_those_that_are() {
         let names = ["lan#0", "lan#1", "guests"];
         let said = |name: &str| unknown("pool", name, names.into_iter()).message().to_owned();
-        assert_eq!(said("lan"), "`lan` is in force in parts: name one of lan#0, lan#1");
-        assert_eq!(said("la"), "there is no pool `la`; there are guests, lan#0, lan#1");
+        assert_eq!(said("lan"), "`lan` is split into shards: specify one of lan#0, lan#1");
+        assert_eq!(said("la"), "there is no pool `la`; available: guests, lan#0, lan#1");
         assert_eq!(
             unknown("link", "x", std::iter::empty()).message(),
-            "there is no link `x`, nor any other yet"
+            "there is no link `x`; none exists yet"
         );
         let many: Vec<String> = (0..20).map(|n| format!("{n:02}")).collect();
         assert!(unknown("pool", "x", many.iter().map(String::as_str)).message().ends_with("07 and 12 more"));
@@ -219,20 +224,20 @@ mod tests {
     #[test]
     fn who_is_missing_is_named() {
         let alone = no_quorum(&metrics(NodeRole::Leader, &[None, Some(40), None]));
-        assert_eq!(alone.message(), "1 of 3 store nodes answers, 2 are needed; missing: store-2, store-3");
+        assert_eq!(alone.message(), "no quorum: 1 of 3 store nodes is reachable, 2 are needed; missing: store-2, store-3");
         let mut follower = metrics(NodeRole::Follower, &[None, None, None]);
         follower.unreached = ["store-2".to_owned(), "store-3".to_owned()].into();
         assert_eq!(no_quorum(&follower).message(), alone.message(), "whoever led before");
-        assert!(no_quorum_to_read(&follower).message().contains("store-3; `leasehold admin --stale`"));
+        assert!(no_quorum_to_read(&follower).message().contains("store-3; use `leasehold admin --stale`"));
         let two_of_five = no_quorum(&metrics(NodeRole::Leader, &[None, Some(0), None, None, Some(9)]));
         assert_eq!(
             two_of_five.message(),
-            "2 of 5 store nodes answer, 3 are needed; missing: store-3, store-4, store-5"
+            "no quorum: 2 of 5 store nodes are reachable, 3 are needed; missing: store-3, store-4, store-5"
         );
         let slow = no_quorum(&metrics(NodeRole::Leader, &[None, Some(0), Some(0)]));
         assert!(slow.message().contains("did not agree in time"), "{slow}");
         let nobody = no_quorum(&metrics(NodeRole::Candidate, &[None, None, None]));
-        assert!(nobody.message().contains("look after store-2, store-3"), "{nobody}");
-        assert!(no_quorum(&metrics(NodeRole::Learner, &[])).message().contains("in no cluster yet"));
+        assert!(nobody.message().contains("check store-2, store-3"), "{nobody}");
+        assert!(no_quorum(&metrics(NodeRole::Learner, &[])).message().contains("not joined a cluster yet"));
     }
 }

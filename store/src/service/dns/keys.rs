@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 const FUDGE_SECS: u16 = 300;
 const FILE_LEN_MAX: u64 = 1 << 20;
 const FORM: &str =
-    "write keys as `tsig-keygen NAME` does: key \"NAME\" { algorithm hmac-sha256; secret \"BASE64\"; };";
+    "expected the format of `tsig-keygen NAME`: key \"NAME\" { algorithm hmac-sha256; secret \"BASE64\"; \
+     };";
 
 /// Why the keys cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -36,9 +37,9 @@ impl Keys {
         let read = std::fs::File::open(file)
             .and_then(|opened| opened.take(FILE_LEN_MAX + 1).read_to_end(&mut octets));
         match read {
-            Err(why) => return Err(error(None, format!("the keys for DNS updates cannot be read: {why}"))),
+            Err(why) => return Err(error(None, format!("cannot read the TSIG keys for DNS updates: {why}"))),
             Ok(len) if len as u64 > FILE_LEN_MAX => {
-                return Err(error(None, format!("has more than 1 MiB: {FORM}")));
+                return Err(error(None, format!("is larger than 1 MiB: {FORM}")));
             }
             Ok(_) => {}
         }
@@ -65,7 +66,8 @@ impl Keys {
                 _ => {
                     return Err((
                         line,
-                        "the algorithm must be hmac-sha256, hmac-sha384 or hmac-sha512: make a new key",
+                        "the algorithm must be hmac-sha256, hmac-sha384 or hmac-sha512: generate a new \
+                         key",
                     ));
                 }
             };
@@ -83,7 +85,7 @@ impl Keys {
                     name,
                     signer.ok_or((
                         line,
-                        "the key's name is no domain name, or its quotes are not plain ones",
+                        "the key name must be a domain name in straight quotes",
                     ))?,
                 )
                 .is_some()

@@ -39,7 +39,7 @@ pub(super) struct Line {
 
 async fn within<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     let silent =
-        |_| io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {} s", TIMEOUT.as_secs()));
+        |_| io::Error::new(io::ErrorKind::TimedOut, format!("no response within {} s", TIMEOUT.as_secs()));
     timeout(TIMEOUT, work).await.map_err(silent)?
 }
 
@@ -106,26 +106,27 @@ impl Server for Line {
         let answer = Message::from_vec(&octets)
             .ok()
             .filter(is_answer)
-            .ok_or_else(|| self.problem("it sends something else than an answer"))?;
+            .ok_or_else(|| self.problem("invalid DNS response"))?;
         let why = match (answer.signature().and_then(|record| record.data.error), answer.response_code) {
             (Some(TsigError::BadTime), _) => {
-                "BADTIME: its clock and this store node's differ by more than five minutes: set both"
+                "BADTIME: the clocks of the DNS server and this store node differ by more than five \
+                 minutes: synchronise them"
             }
             (Some(TsigError::BadKey), _) => {
-                "BADKEY: it does not know the key: give it the same name and algorithm there"
+                "BADKEY: unknown key: configure the same key name and algorithm on the DNS server"
             }
-            (Some(_), _) => "BADSIG: the signature is refused: give the key the same secret there",
+            (Some(_), _) => "BADSIG: invalid signature: configure the same secret on the DNS server",
             (None, ResponseCode::ServFail) => return Err(Problem::Failure),
             (None, ResponseCode::NotAuth) => {
-                "NOTAUTH: it is not the zone's primary, or does not allow this key to update it"
+                "NOTAUTH: the server is not the zone's primary, or does not allow updates with this key"
             }
             // The library subtracts the fudge from the time of signing without a check.
             _ if answer.signature().is_some_and(|record| record.data.time < record.data.fudge.into()) => {
-                "its signature is from 1970"
+                "the response is signed with an invalid timestamp"
             }
             _ if verifier.is_some_and(|mut verifier| verifier.verify(&octets).is_err()) => {
                 return Err(
-                    self.problem(format!("its answer ({}) is not signed with the key", answer.response_code))
+                    self.problem(format!("the response ({}) is not signed with the key", answer.response_code))
                 );
             }
             (None, code) => return Ok(code),

@@ -200,7 +200,7 @@ impl Term<'_> {
         self.under_way.push(Box::pin(async move {
             let outcome = match signer {
                 _ if line.server.is_empty() => {
-                    Ok(Verdict::Refused("the network has no such zone any more".to_owned()))
+                    Ok(Verdict::Refused("the zone has been removed from the network configuration".to_owned()))
                 }
                 Err(why) => Err(Problem::OfZone(why)),
                 Ok(signer) => {
@@ -220,7 +220,7 @@ impl Term<'_> {
             .updater
             .keys_file
             .as_ref()
-            .ok_or("the leader's file has no `[dns] keys`: add it on all store nodes")?;
+            .ok_or("`[dns] keys` is not set on the leader: set it on all store nodes")?;
         let now = clock::now();
         self.keys.take_if(|(read_at, _)| *read_at + KEYS_EACH <= now);
         let (_, keys) =
@@ -229,7 +229,7 @@ impl Term<'_> {
         signer
             .cloned()
             .map(Some)
-            .ok_or_else(|| format!("{} of the leader has no key `{key}`", file.display()))
+            .ok_or_else(|| format!("{} on the leader has no key `{key}`", file.display()))
     }
 
     fn finish(&mut self, (job, line, outcome): Finished) {
@@ -241,9 +241,9 @@ impl Term<'_> {
         let outcome = match outcome {
             Ok(verdict) => Ok(verdict),
             Err(Problem::Failure) if zone.gives_up(job.address) => {
-                Ok(Verdict::Refused("the server answers SERVFAIL again and again".to_owned()))
+                Ok(Verdict::Refused("the server repeatedly returned SERVFAIL".to_owned()))
             }
-            Err(Problem::Failure) => Err(format!("{}: it answers SERVFAIL: see its log", line.server)),
+            Err(Problem::Failure) => Err(format!("{} returned SERVFAIL: check its log", line.server)),
             Err(Problem::OfZone(why)) => Err(why),
             Err(Problem::NotLeading) => return self.release(&job),
         };
@@ -255,7 +255,7 @@ impl Term<'_> {
                     && replica.zone_problems.insert(line.zone, why.clone()).is_none()
                     && zone.may_tell("waits", now)
                 {
-                    replica.note_event(&subject, "updates wait", &why, true);
+                    replica.note_event(&subject, "updates stalled", &why, true);
                 }
                 return self.release(&job);
             }
@@ -263,16 +263,16 @@ impl Term<'_> {
         zone.answered();
         zone.idle.extend(line.stream.map(|stream| (line.server, stream)));
         if replica.zone_problems.remove(&line.zone).is_some() && zone.may_tell("goes on", now) {
-            replica.note_event(&subject, "updates go on", "its server answers", false);
+            replica.note_event(&subject, "updates resumed", "the DNS server is responding", false);
         }
         let trouble = match &verdict {
             Verdict::Done => None,
-            Verdict::Taken => Some(("a name is taken", "another client or an operator has it")),
-            Verdict::Refused(why) => Some(("an update is refused", why.as_str())),
+            Verdict::Taken => Some(("name conflict", "the name belongs to another client or was added manually")),
+            Verdict::Refused(why) => Some(("update refused", why.as_str())),
         };
         if let Some((what, why)) = trouble.filter(|(what, _)| zone.may_tell(what, now)) {
             let reason = format!(
-                "{} for {}: {why}. `admin names --unfinished` lists all",
+                "{} for {}: {why}. See `leasehold admin names --unfinished`",
                 job.row.fqdn,
                 Ipv6Addr::from(job.address)
             );

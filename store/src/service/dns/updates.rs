@@ -60,7 +60,7 @@ fn exact(name: &Name, class: DNSClass, data: RData) -> Record {
 }
 
 fn refused(code: ResponseCode) -> Verdict {
-    Verdict::Refused(format!("the server answers {code}"))
+    Verdict::Refused(format!("the server returned {code}"))
 }
 
 pub(super) async fn carry_out<S: Server>(job: &NameJob, server: &mut S) -> Result<Verdict, S::Problem> {
@@ -72,7 +72,7 @@ pub(super) async fn carry_out<S: Server>(job: &NameJob, server: &mut S) -> Resul
         return Ok(if removing {
             Verdict::Done
         } else {
-            Verdict::Refused("it is no domain name".to_owned())
+            Verdict::Refused("invalid domain name".to_owned())
         });
     };
     let owner = RData::Unknown { code: DHCID, rdata: NULL::with(dhcid(&job.row.duid, &job.row.fqdn)) };

@@ -32,7 +32,7 @@ impl Draft {
         };
         if is_other {
             let detail =
-                "this is there already, and is no backup that can be read: name another file".to_owned();
+                "the file exists and is not a readable backup: choose another name".to_owned();
             return Err(ExportError::Damaged { path: meant.to_owned(), detail });
         }
         Self::begin(meant)

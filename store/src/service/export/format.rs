@@ -58,17 +58,18 @@ pub(in crate::service) fn header_of(first_row: &[u8]) -> Option<v1::ExportHeader
 pub(super) fn parse(bytes: &[u8]) -> Result<Export, String> {
     let rest = bytes
         .strip_prefix(MAGIC)
-        .ok_or("this is no export of a store: take the file that `leasehold admin backup` or `leasehold store-export` wrote")?;
-    let (format, _) = rest.split_first_chunk::<4>().ok_or("it ends after its first octets")?;
+        .ok_or("not a backup or export: use a file written by `leasehold admin backup` or `leasehold \
+         store-export`")?;
+    let (format, _) = rest.split_first_chunk::<4>().ok_or("the file is truncated")?;
     let format = u32::from_be_bytes(*format);
     if format != FORMAT {
-        return Err(format!("its form is version {format}, this program reads {FORMAT}"));
+        return Err(format!("unsupported format version {format}: this release reads version {FORMAT}"));
     }
-    let (content, sum) = bytes.split_last_chunk::<4>().ok_or("it ends after its first octets")?;
+    let (content, sum) = bytes.split_last_chunk::<4>().ok_or("the file is truncated")?;
     if crc32fast::hash(content) != u32::from_be_bytes(*sum) {
-        return Err("its checksum is wrong: it is damaged or incomplete".to_owned());
+        return Err("checksum mismatch: the file is damaged or incomplete".to_owned());
     }
-    let mut rest = content.get(MAGIC.len() + 4..).ok_or("it ends after its first octets")?;
+    let mut rest = content.get(MAGIC.len() + 4..).ok_or("the file is truncated")?;
     let header = v1::ExportHeader::decode_length_delimited(&mut rest).map_err(|e| e.to_string())?;
     let mut rows = Vec::new();
     while !rest.is_empty() {

@@ -29,13 +29,13 @@ pub enum ExportError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// The folder has no data of a store node.
-    #[error("{}: no node's data is here; name the data folder of a store node as in its configuration", .0.display())]
+    #[error("{}: no store data found; check `data` in the node file", .0.display())]
     Nothing(PathBuf),
     /// The cluster was never founded.
-    #[error("{}: this node never took part in a cluster: there is nothing to export", .0.display())]
+    #[error("{}: this node never joined a cluster, so there is nothing to export", .0.display())]
     NotFounded(PathBuf),
     /// This program cannot read a row or an entry.
-    #[error("the node's data cannot be understood: {0}")]
+    #[error("cannot decode the node's data: {0}")]
     Content(String),
     /// The file cannot be written or read.
     #[error("{}: {source}", path.display())]
@@ -55,7 +55,8 @@ pub enum ExportError {
     },
     /// The file already has an export with a later state, which would be lost.
     #[error(
-        "{} has the state as of log index {there}, and this node knows it as of {here}: keep that one, or name another file",
+        "{} is newer (log index {there}) than this node's state (log index {here}): keep that file, or \
+         choose another name",
         path.display()
     )]
     Older {

@@ -93,18 +93,18 @@ impl LeasesService {
             if next.len() >= PIECE_LEASES
                 && !send(pieces, Ok(piece(at, std::mem::take(&mut next), true))).await
             {
-                return Err(Status::deadline_exceeded("the answer was not read"));
+                return Err(Status::deadline_exceeded("the client did not read the response"));
             }
             next.extend(client.iter().map(|lease| sent(lease, false, network.as_deref(), at.time)));
         }
         send(pieces, Ok(piece(at, next, true)))
             .await
             .then_some(())
-            .ok_or_else(|| Status::deadline_exceeded("the answer was not read"))
+            .ok_or_else(|| Status::deadline_exceeded("the client did not read the response"))
     }
 
     async fn stream(&self, selection: &Selection, from: Option<From>, pieces: &Pieces) -> Result<(), Status> {
-        let forgotten = || Status::out_of_range("it does not remember the changes since then");
+        let forgotten = || Status::out_of_range("changes since that revision are no longer retained");
         let (mut news, incarnation, mut index, since_ms) = {
             let recent = &lock(self.node.holder()).recent;
             let latest = recent.latest();
@@ -126,7 +126,7 @@ impl LeasesService {
             && is_ahead()
         {
             return Err(Status::out_of_range(
-                "there is no such revision: the cluster may have been founded anew",
+                "there is no such revision: the cluster may have been restored",
             ));
         }
         let (mut told_secs, mut told_at) = (None, Instant::now());

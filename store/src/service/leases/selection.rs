@@ -47,7 +47,7 @@ impl Selection {
         let link_at = |address: Prefix| {
             let network = machine.network();
             let link = network.and_then(|network| network.link_at(address)).map(|link| link.id);
-            link.ok_or_else(|| Status::not_found(format!("{} lies on no link of the network", address.ip())))
+            link.ok_or_else(|| Status::not_found(format!("{} is not on any configured link", address.ip())))
         };
         let link =
             (!link_address.is_empty()).then(|| link_at(read(&link_address, "link_address")?)).transpose()?;

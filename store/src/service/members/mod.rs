@@ -9,6 +9,7 @@ mod words;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use leasehold_proto::unavailable::Unavailable;
 use leasehold_proto::identity::{Role, check_name};
 use leasehold_proto::v1::members_server::Members;
 use leasehold_proto::{tls, v1};
@@ -95,7 +96,7 @@ impl MembersService {
                 result => call.end(result),
             }
         });
-        step.await.map_err(|_| Status::unavailable("this store node stops: ask another one"))?
+        step.await.map_err(|_| Unavailable::OutcomeUnknown.status("requests are refused while this store node stops: try another node"))?
     }
 
     async fn step(&self, change: &Change, dry_run: bool, by: &str) -> Result<v1::MemberChange, Status> {
@@ -156,7 +157,7 @@ impl MembersService {
             return Ok(());
         }
         Err(Status::failed_precondition(format!(
-            "the members cannot be changed until all store nodes run this release: upgrade or start {}",
+            "membership cannot be changed until all store nodes run this release: upgrade or start {}",
             older.join(", ")
         )))
     }
@@ -167,7 +168,7 @@ pub(super) async fn note_joins(node: RaftNode<Replica>) {
     let mut joined = node.joined();
     while joined.changed().await.is_ok() {
         let name = joined.borrow_and_update().clone();
-        lock(node.holder()).note_event(&name, "votes", "it was started with an empty data folder", false);
+        lock(node.holder()).note_event(&name, "votes", "joined with an empty data directory", false);
     }
 }
 
@@ -187,7 +188,7 @@ fn node(node_name: &str, address: &str) -> Result<NodeAddress, Status> {
     tls::endpoint(address).map_err(|error| Status::invalid_argument(error.to_string()))?;
     if address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_unspecified()) {
         return Err(Status::invalid_argument(format!(
-            "{address} is an address to listen on: give the one at which the other nodes reach {name}"
+            "{address} is a wildcard address: specify the address that other nodes use to reach {name}"
         )));
     }
     Ok(NodeAddress { name, address: address.to_owned() })

@@ -15,7 +15,7 @@ pub(super) fn event<'c>(change: &'c Change, result: &Result<(), Unfinished>) -> 
         (Change::Replace(name, node), Ok(())) => (name.as_str(), format!("replaced by {node}")),
         (Change::Replace(name, node), Err(_)) => (name.as_str(), format!("is being replaced by {node}")),
         (Change::Move(node), Ok(())) => (node.name.as_str(), format!("moved to {}", node.address)),
-        (Change::Lead(name), Ok(())) => (name.as_str(), "is asked to lead".to_owned()),
+        (Change::Lead(name), Ok(())) => (name.as_str(), "leadership transfer requested".to_owned()),
         _ => return None,
     })
 }
@@ -34,18 +34,19 @@ pub(super) fn warnings(nodes: &[v1::StoreNodeInfo]) -> Vec<String> {
     let (learners, voters): (Vec<_>, Vec<_>) = nodes.iter().partition(|node| node.role == "learner");
     let mut warnings = Vec::new();
     match voters.len() {
-        1 => warnings.push("the store has one voter, and stops when that fails: add two more".to_owned()),
-        2 => warnings.push("the store has two voters, and stops when either fails: add a third".to_owned()),
+        1 => warnings.push("the store has one voter and cannot tolerate a failure: add two more nodes".to_owned()),
+        2 => warnings.push("the store has two voters and loses quorum if either fails: add a third".to_owned()),
         count if count % 2 == 0 => warnings.push(format!(
-            "{count} voters survive no more failures than {}: add one, or remove one",
+            "{count} voters tolerate no more failures than {}: add or remove one",
             count - 1
         )),
         _ => {}
     }
     let silent = voters.iter().filter(|node| !node.reachable);
-    warnings.extend(silent.map(|node| format!("{} does not answer", node.name)));
+    warnings.extend(silent.map(|node| format!("{} is unreachable", node.name)));
     warnings.extend(learners.iter().map(|v1::StoreNodeInfo { name, .. }| {
-        format!("{name} is a learner, and counts for no majority: `leasehold admin nodes promote {name}` lets it vote")
+        format!("{name} is a learner and does not count towards quorum: run `leasehold admin nodes promote \
+         {name}` to make it a voter")
     }));
     warnings
 }

@@ -37,13 +37,13 @@ impl Machine {
         out: &mut Applied,
     ) -> Outcome {
         let Some(network) = self.network.clone().filter(|_| self.cluster.is_some()) else {
-            let refusal = result(Err("there is no network yet: apply one first".to_owned()));
+            let refusal = result(Err("there is no network configuration yet: apply one first".to_owned()));
             return Outcome::Hosts(vec![refusal; hosts.len()]);
         };
         let one = |(raw, checked): (&v1::Host, Result<Host, Vec<NetworkError>>)| match checked {
             Err(errors) => Err(joined(&errors)),
             Ok(_) if raw.encoded_len() > OCTETS_MAX => {
-                Err(format!("a host has at most {OCTETS_MAX} octets: put options into a class"))
+                Err(format!("a host reservation is limited to {OCTETS_MAX} bytes: move its options to a class"))
             }
             Ok(host) => self.put_host(&network, Arc::new(host), replace, out),
         };
@@ -62,12 +62,12 @@ impl Machine {
             Some(old) if *old == host => return Ok(HostChange::Unchanged),
             Some(_) if !replace => {
                 return Err(format!(
-                    "there is a host `{name}` already: replace it (--replace), or choose another name"
+                    "host `{name}` already exists: use --replace, or choose another name"
                 ));
             }
             None if network.host_named(name).is_some() => return Err(in_file(name)),
             None if self.hosts.len() >= HOSTS_MAX => {
-                return Err(format!("the store has {HOSTS_MAX} hosts, and takes no more"));
+                return Err(format!("the store has reached its limit of {HOSTS_MAX} host reservations"));
             }
             _ => {}
         }
@@ -132,14 +132,14 @@ impl Machine {
     fn clash(&self, host: &Host, counts: impl Fn(&Host) -> bool) -> Option<String> {
         let called = |other: &Host| {
             let place = if self.hosts.named(&other.name).is_some() { "store" } else { "network file" };
-            format!("host `{}` of the {place}", other.name)
+            format!("host `{}` in the {place}", other.name)
         };
         if let Some(other) = self.host_with(&host.key).filter(|other| counts(other)) {
-            return Some(format!("{} is the same client: keep only one of the two", called(other)));
+            return Some(format!("{} matches the same client: keep only one of the two", called(other)));
         }
         host.fixed.iter().flat_map(|prefix| self.reservations_at(*prefix)).find_map(|taken| {
             let other = self.host_with(taken.host.as_ref()?).filter(|other| counts(other))?;
-            Some(format!("{} is reserved for {} already", taken.prefix, called(other)))
+            Some(format!("{} is already reserved for {}", taken.prefix, called(other)))
         })
     }
 
@@ -149,10 +149,10 @@ impl Machine {
             let namesake = self
                 .hosts
                 .named(&host.name)
-                .map(|_| "the store has a host of this name: remove one of the two".to_owned());
+                .map(|_| "a host with this name already exists in the store: remove one of the two".to_owned());
             let clash =
                 namesake.or_else(|| self.clash(host, |other| self.hosts.named(&other.name).is_some()))?;
-            Some(format!("host `{}` of the network file: {clash}", host.name))
+            Some(format!("host `{}` in the network file: {clash}", host.name))
         });
         refuse(clashes)
     }
@@ -181,15 +181,15 @@ impl Machine {
             let name = Some(host.key.link()).filter(|name| !name.is_empty())?;
             let Some(link) = new.link_named(name) else { return Some(format!("link `{name}`")) };
             if let Some(off) = host.fixed.iter().find(|prefix| link.is_off_link(**prefix)) {
-                return Some(format!("a prefix of link `{name}` for {off}"));
+                return Some(format!("a prefix on link `{name}` that contains {off}"));
             }
             host.fixed.iter().find_map(|prefix| {
-                Some(format!("a place for {prefix}, which now {}", new.misfit(link, *prefix)?))
+                Some(format!("{prefix}, which in the new configuration {}", new.misfit(link, *prefix)?))
             })
         };
         refuse(self.hosts.values().filter_map(|host| {
             Some(format!(
-                "host `{}` of the store needs {}: keep that, or change the host first",
+                "host `{}` in the store needs {}: undo that change, or update the host first",
                 host.name,
                 lacks(host)?
             ))
@@ -198,7 +198,7 @@ impl Machine {
 }
 
 fn in_file(name: &str) -> String {
-    format!("host `{name}` stands in the network file: change it there")
+    format!("host `{name}` is defined in the network file: change it there")
 }
 
 fn refuse(reasons: impl Iterator<Item = String>) -> Result<(), NetworkRefusal> {

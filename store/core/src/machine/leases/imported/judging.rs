@@ -18,7 +18,7 @@ use std::time::Duration;
 const SAME_END: Duration = Duration::from_secs(5);
 
 const ANOTHERS: &str =
-    "the store has it for another client, or as ended here: if the file is newer, use --replace";
+    "already assigned to another client, or ended in this cluster: if the file is newer, use --replace";
 
 /// A lease of the other server that has not ended.
 struct Brought<'r> {
@@ -54,7 +54,7 @@ impl Machine {
         let brought = Brought::read(raw, replace).map_err(|error| error.to_string())?;
         let prefix = brought.prefix;
         let network = self.network.as_ref().filter(|_| self.cluster.is_some());
-        let network = network.ok_or("there is no network yet: apply one first")?;
+        let network = network.ok_or("there is no network configuration yet: apply one first")?;
         let mut pools = network.pools_at(prefix).filter_map(|pool| self.pools.get(&pool.id));
         let home = pools.find(|state| state.pool.kind == brought.kind && state.offers(prefix));
         if let Some(reserved) = self.reservations_at(prefix).next()
@@ -63,7 +63,7 @@ impl Machine {
             return Ok(import);
         }
         let home = home
-            .ok_or("no pool and no host has it: import the hosts first, or add a pool with `renew_only`")?;
+            .ok_or("not in any pool or host reservation: import the hosts first, or add a pool with `renew_only`")?;
         let mut lease = self.imported(raw, prefix, brought.binding(home.pool.link), Some(&home.pool));
         if let Some(own) = self.fixed_leases_at(prefix).find(|given| given.binding.duid == brought.duid) {
             // It takes the place of its client's fixed lease, and must not end before that (R2).
@@ -123,9 +123,10 @@ impl Machine {
                 Import::Fixed(self.imported(raw, prefix, own.binding.clone(), None), true)
             }))
         } else if !is_in_pool {
-            Err("it is reserved for another client: take it from that host until this lease is over")
+            Err("reserved for another client: remove the reservation until this lease expires")
         } else if is_open_to_others && !replace && !self.knows_all_promises() {
-            Err("a frontend may have given it to its host: stop the frontends, or use --replace")
+            Err("a frontend may already have assigned it to its reserved host: stop the frontends, or use \
+             --replace")
         } else {
             Ok(None)
         }
@@ -140,7 +141,7 @@ impl Machine {
             return Ok(Import::Record(lease));
         };
         if (old.prefix, old.pool) != (prefix, lease.pool) {
-            return Err("a pool that was taken out still has a lease there: wait until that is free");
+            return Err("overlaps a lease of a removed pool: wait until that lease is freed");
         }
         let is_same = (&old.binding, old.state) == (&lease.binding, lease.state);
         let is_declined = raw.declined && old.state == LeaseState::Abandoned;
