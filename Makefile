@@ -36,7 +36,7 @@ test: test-binaries ## unit tests, the simulation, and real processes on loopbac
 test-system: system-packages test-binaries $(NODE_MODULES) ## real clients, DNS servers, browser, upgrades, fuzzing (root)
 	@scripts/test/run.sh system
 
-lint: $(NODE_MODULES) ## rustfmt, clippy, licences, the console's linter, links, alert rules
+lint: $(NODE_MODULES) book ## rustfmt, clippy, licences, the console's linter, links, alert rules
 	@$(SETUP)
 	@scripts/build/rocksdb.sh debug >/dev/null
 	scripts/lint/source.sh
@@ -47,7 +47,9 @@ lint: $(NODE_MODULES) ## rustfmt, clippy, licences, the console's linter, links,
 	cargo fmt --all --check
 	cargo fmt --check --manifest-path tests/fuzz/Cargo.toml
 	cargo clippy --locked --all-targets --all-features -- -D warnings
-	scripts/lint/cargo-deny.sh
+	@# conda-forge's cargo-deny is older, but saves minutes.
+	scripts/build/tool.sh cargo-deny 0.19.0 0.20.2 --locked --all-features --log-level warn \
+		check --hide-inclusion-graph bans licenses sources
 
 build: ## the optimised binary, target/release/leasehold
 	@$(SETUP)
@@ -56,6 +58,15 @@ build: ## the optimised binary, target/release/leasehold
 
 clean: ## remove what was built, except RocksDB and old releases in ~/.cache/leasehold
 	rm -rf "$(CARGO_TARGET_DIR)" dist
+
+##@ Manual
+
+book: ## the manual as a searchable site, in target/book
+	@$(SETUP)
+	scripts/build/tool.sh mdbook 0.5.2 0.5.2 build docs --dest-dir "$(abspath $(CARGO_TARGET_DIR))/book"
+
+reference: test-binaries ## regenerate the command-line, gRPC, metrics and log references
+	LEASEHOLD_WRITE_DOCS=1 cargo test --locked --lib --test integration -- reference:: documented
 
 ##@ Web console
 

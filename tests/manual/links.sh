@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks that the relative links of all pages resolve, that the README's table reaches each page of docs/, and that the tests
-# exist which rfc7031.md names. Runs at the root of the repository.
+# Checks the links between pages, the pages named in code, units and alert rules, and the table of contents.
+# Run it at the root of the repository.
 set -euo pipefail
 shopt -s globstar
 failed=0
@@ -26,22 +26,22 @@ for page in "${pages[@]}"; do
         [[ $target == '#'* ]] || file=$(realpath -m --relative-to=. "$folder/${target%%#*}")
         if [ ! -e "$file" ]; then
             complain "$page: $target: there is no such file"
+        elif [[ $page == docs/* && $file != docs/* ]]; then
+            complain "$page: $target: a link out of docs/ would be broken in the book"
         elif [[ $target == *'#'* && -z ${has_anchor["$file#${target#*#}"]:-} ]]; then
             complain "$page: $target: there is no such heading"
         fi
     done
 done
 
-listed=$(sed -n '/^## Pages/,$p' README.md | targets)
-for page in docs/**/*.md; do
-    grep -qxF "$page" <<<"$listed" || complain "README.md: the table of pages lacks $page"
-done
+while IFS=: read -r source target; do
+    [[ -e $target || -n ${has_anchor["$target"]:-} ]] || complain "$source: $target: there is no such page or heading"
+done < <(git grep -IoE 'docs/[a-z0-9/-]+\.md(#[a-z0-9_-]+)?' -- ':!tests/released')
 
-tests=$(grep -rhoE --include='*.rs' 'fn fo_[a-z0-9_]+' proto store frontend cluster tests)
-named=$(grep -oE '\bfo_[a-z0-9_]+' docs/operations/rfc7031.md | sort -u)
-for name in $named; do
-    grep -qxF "fn $name" <<<"$tests" || complain "docs/operations/rfc7031.md: there is no test $name"
+listed=$(targets <docs/SUMMARY.md && echo SUMMARY.md)
+for page in docs/**/*.md; do
+    grep -qxF "${page#docs/}" <<<"$listed" || complain "docs/SUMMARY.md does not list $page"
 done
 
 [ "$failed" = 0 ] || exit 1
-echo "manual: ${#pages[@]} pages with $links links; $(wc -l <<<"$named") tests named for RFC 7031"
+echo "manual: ${#pages[@]} pages with $links links"

@@ -1,6 +1,5 @@
 //! Metrics, health, events, `status --check`, and what systemd is told.
 
-use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixDatagram;
 use std::process::{Command, Stdio};
@@ -12,33 +11,11 @@ use nix::unistd::Pid;
 use serde_json::Value;
 
 use crate::released::released_files;
+use crate::reference::{expect_current, metrics};
 use crate::site::{PATIENCE, STORES, add, add_metrics, admin, ask, get, lease, says, until};
 
 fn shows(cluster: &mut LocalCluster, address: SocketAddr, sample: &str) {
     until(cluster, sample, |_| says(get(address, "/metrics").1, &format!("\nleasehold_{sample}\n")));
-}
-
-/// Each metric of a page with its kind and labels, as docs/operations/metrics.md has them.
-fn metrics_of(page: &str) -> impl Iterator<Item = String> {
-    page.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' ')).map(|(name, kind)| {
-        let name = if kind == "counter" { format!("{name}_total") } else { name.to_owned() };
-        let sample = page.lines().find_map(|line| line.strip_prefix(&name)?.strip_prefix('{'));
-        let labels = sample
-            .into_iter()
-            .flat_map(|labels| labels.split(','))
-            .map(|label| label.split('=').next().unwrap());
-        format!("`{name}` | {kind} | {}", labels.collect::<Vec<_>>().join(", ")).trim_end().to_owned()
-    })
-}
-
-fn documented() -> BTreeSet<String> {
-    let rows = include_str!("../../../docs/operations/metrics.md")
-        .lines()
-        .filter(|line| line.starts_with("| `leasehold_"));
-    rows.map(|row| {
-        row.split('|').skip(1).take(3).map(str::trim).collect::<Vec<_>>().join(" | ").trim_end().to_owned()
-    })
-    .collect()
 }
 
 /// Checks that a process still serves each metric of earlier releases, with its type and labels.
@@ -111,12 +88,13 @@ fn fo_706_metrics_health_and_check_follow_a_failover_and_every_metric_is_documen
     shows(&mut cluster, leader, "pool_leases{pool=\"addresses\",state=\"ACTIVE\"} 50.0");
     shows(&mut cluster, leader, "store_history_changes_total 50");
     shows(&mut cluster, leader, "store_quorum_margin 1.0");
-    let pages = [leader, a].map(|address| get(address, "/metrics").1);
-    assert!(!pages[1].contains("\nleasehold_frontend_answer_seconds_count 0\n"));
-    let served: BTreeSet<String> = pages.iter().flat_map(|page| metrics_of(page)).collect();
-    assert_eq!(served.symmetric_difference(&documented()).collect::<Vec<_>>(), [""; 0]);
+    let follower = stores.into_iter().find(|store| *store != leader).unwrap();
+    shows(&mut cluster, follower, "store_history_changes_total 50");
+    let pages = [leader, follower, a].map(|address| get(address, "/metrics").1);
+    assert!(!pages[2].contains("\nleasehold_frontend_answer_seconds_count 0\n"));
+    expect_current("docs/reference/metrics.md", &metrics::page(&pages));
     expect_released_metrics("store", &pages[0]);
-    expect_released_metrics("frontend", &pages[1]);
+    expect_released_metrics("frontend", &pages[2]);
     assert_eq!(get(a, "/other").0, 404);
 
     cluster.kill("fe-a").unwrap();
