@@ -113,7 +113,7 @@ test-first-release: test-binaries ## upgrade a running cluster from the first re
 	@scripts/test/released-binary.sh first
 	cargo test --locked --test integration -- --ignored --test-threads 1 first_release
 
-##@ Measurements for docs/figures.md (root)
+##@ Measurements for docs/design/performance.md (root)
 
 # The binary that runs the others computes nothing, so it is not optimised.
 bench: build ## compare with Kea and ISC dhcpd (BENCH_ARGS=--help)

@@ -166,7 +166,10 @@ fn server_id(duid: &[u8]) -> Option<String> {
         [0, 2, a, b, c, d, ref rest @ ..] => ("EN", "enterprise-id", u32::from_be_bytes([a, b, c, d]), rest),
         [0, 3, a, b, ref rest @ ..] => ("LL", "htype", u16::from_be_bytes([a, b]).into(), rest),
         _ => {
-            return Some("Kea does not support this server DUID type; clients will reach Kea when they rebind".to_owned());
+            return Some(
+                "Kea does not support this server DUID type; clients will reach Kea when they rebind"
+                    .to_owned(),
+            );
         }
     };
     Some(format!(

@@ -8,8 +8,8 @@
 //! Dependencies: `process` -> `session`, `engine`, `io`; `session` -> `io::Waker` only; `engine` -> `codec`. `codec`
 //! and `engine` are pure: no clock, random numbers, sockets, tokio or gRPC, and no iteration in hash order.
 //! Invariants: no packet waits for a remote call, a lock held across an await, or a disk; no input from the network
-//! causes a panic, stalls other clients or uses unbounded memory. Source: RFC 9915; docs/design.md,
-//! docs/design-service.md.
+//! causes a panic, stalls other clients or uses unbounded memory. Source: RFC 9915; docs/design/safety.md,
+//! docs/design/failover.md.
 
 pub mod codec;
 pub mod engine;

@@ -138,8 +138,5 @@ fn the_reference_explains_every_call_and_field() {
     if std::env::var_os("LEASEHOLD_WRITE_DOCS").is_some() {
         std::fs::write(path, &page).unwrap();
     }
-    assert!(
-        std::fs::read_to_string(path).unwrap() == page,
-        "{path} is out of date: run `make reference`"
-    );
+    assert!(std::fs::read_to_string(path).unwrap() == page, "{path} is out of date: run `make reference`");
 }

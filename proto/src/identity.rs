@@ -93,9 +93,7 @@ pub enum IdentityError {
         given: String,
     },
     /// A cluster or node name is not strict.
-    #[error(
-        "invalid {what} `{given}`: use 1 to 63 lowercase letters, digits, `-` or `.`"
-    )]
+    #[error("invalid {what} `{given}`: use 1 to 63 lowercase letters, digits, `-` or `.`")]
     BadName {
         /// `cluster name` or `node name`.
         what: &'static str,

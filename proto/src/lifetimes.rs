@@ -1,7 +1,7 @@
 //! The arithmetic of R3 and R4, which both sides use: which lifetime may be promised, what the store is asked to
 //! acknowledge, when a session is dead for certain, and the guard for clocks and packets.
 //!
-//! Pure functions of spans and moments. Nothing here reads a clock. Source: RFC 8156 §4.4; docs/design.md, R3 and R4.
+//! Pure functions of spans and moments. Nothing here reads a clock. Source: RFC 8156 §4.4; docs/design/safety.md, R3 and R4.
 
 use crate::pool::Timers;
 use crate::sabotage::{Mechanism, is_off};
@@ -26,7 +26,7 @@ impl Default for Timing {
 }
 
 impl Timing {
-    /// 1000 ppm, 5 s, 1 s: docs/design.md#guard.
+    /// 1000 ppm, 5 s, 1 s: docs/design/safety.md#safety-margin.
     pub const STANDARD: Self = Self { rho_ppm: 1000, flight_ms: 5000, send_ms: 1000 };
 
     /// guard(d) = flight + send + rho d (R4). `judged` is d, the whole span that is judged. If it is unlimited, so is

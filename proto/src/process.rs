@@ -31,7 +31,9 @@ impl ProcessInfo {
             trusted: material.as_ref().map(|own| own.trusted().to_vec()).unwrap_or_default(),
             ..Self::default()
         };
-        own.add_problems(security.expiry_warning().map(|text| Warning::new(WarningCode::CertificateExpiring, text)));
+        own.add_problems(
+            security.expiry_warning().map(|text| Warning::new(WarningCode::CertificateExpiring, text)),
+        );
         own
     }
 
@@ -55,7 +57,11 @@ impl ProcessInfo {
             problems: said.problems.iter().take(PROBLEMS_MAX).map(|p| cut(p, PROBLEM_CHARS_MAX)).collect(),
             coded_problems: Warning::received(&said.coded_problems, &said.problems)
                 .take(PROBLEMS_MAX)
-                .map(|p| Warning { code: p.code, subject: String::new(), text: cut(&p.text, PROBLEM_CHARS_MAX) })
+                .map(|p| Warning {
+                    code: p.code,
+                    subject: String::new(),
+                    text: cut(&p.text, PROBLEM_CHARS_MAX),
+                })
                 .collect(),
             activity: said.activity.as_ref().map(|told| FrontendActivity {
                 answer_times: told.answer_times.iter().copied().take(STEPS_US.len() + 1).collect(),

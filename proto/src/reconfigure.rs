@@ -105,6 +105,10 @@ pub fn replay_of_order(incarnation: u16, number: u64, at: ClusterTime) -> u64 {
 /// The replay value of a Reply that gives a key. `at` is cluster time as the frontend knows it, and `orders_read` the
 /// number of orders that it has read. A client compares the values of Replies and Reconfigures (RFC 9915 §20.3), so
 /// this value is larger than that of the last order.
+///
+/// The value is based on time because such a Reply has no log index. Limitation: it can decrease if a frontend's
+/// time estimate ran ahead during a store outage, or if a disconnected frontend missed a Reconfigure request. A
+/// strict client then retransmits its Request until the values catch up.
 #[must_use]
 pub fn replay_of_key(incarnation: u16, orders_read: u64, at: ClusterTime) -> u64 {
     replay(incarnation, orders_read.saturating_mul(ORDER_STEP_MS), at)

@@ -4,7 +4,7 @@
 //! `false` and costs nothing. Mechanisms are switched off for the current thread: usually one, or two if either of them
 //! prevents the same error. Each place in the code that calls [`is_off`] is one condition.
 
-/// One mechanism of the rules R1 to R10 (docs/design.md, docs/design-hosts.md), by what it does while it is on.
+/// One mechanism of the rules R1 to R10 (docs/design/safety.md), by what it does while it is on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Mechanism {
     /// Order: an acknowledgement never overtakes an update made before it.

@@ -1,4 +1,4 @@
-//! The messages between a frontend's session and the store, as checked types (docs/design.md#order).
+//! The messages between a frontend's session and the store, as checked types (docs/design/safety.md#message-ordering).
 //!
 //! From the frontend: one sequence of batches, numbered within the session's epoch. The content of a number never
 //! changes. From the store: one stream in the order of the log, and answers outside that order. The Protobuf forms are
@@ -125,7 +125,7 @@ pub struct SessionBatch {
 }
 
 /// A part of what a frontend knew in its last session with a cluster that is lost
-/// (docs/design-changes.md#after-a-restore).
+/// (docs/design/safety.md#after-a-restore).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Handover {
     /// That session.

@@ -1,4 +1,4 @@
-//! Three kinds of time that must not be mixed (docs/design.md#time): cluster time, a process's own monotonic time, and
+//! Three kinds of time that must not be mixed (docs/design/safety.md#time): cluster time, a process's own monotonic time, and
 //! lifetimes as they are sent to clients. There is no type for wall-clock time, because no lease depends on it.
 
 use std::fmt;

@@ -43,7 +43,9 @@ impl Unavailable {
         match status.metadata().get(METADATA_KEY) {
             Some(code) if code == Self::Election.code() => Some(Self::Election),
             Some(_) => Some(Self::OutcomeUnknown),
-            None if OUTCOME_UNKNOWN_PHRASES.iter().any(|phrase| text.contains(phrase)) => Some(Self::OutcomeUnknown),
+            None if OUTCOME_UNKNOWN_PHRASES.iter().any(|phrase| text.contains(phrase)) => {
+                Some(Self::OutcomeUnknown)
+            }
             None => ELECTION_PREFIXES.iter().any(|prefix| text.starts_with(prefix)).then_some(Self::Election),
         }
     }

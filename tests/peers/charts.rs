@@ -10,8 +10,8 @@ const ROW_HEIGHT: u32 = 26;
 /// File names and charts, of the figures that were measured.
 pub(crate) fn all(figures: &Figures) -> impl Iterator<Item = (&'static str, String)> {
     let charts = [
-        ("bench-exchanges.svg", "New leases a second, four messages each", "exchanges.per_second"),
-        ("bench-renewals.svg", "Renewals a second", "renewals.per_second"),
+        ("bench-exchanges.svg", "New leases per second, four messages each", "exchanges.per_second"),
+        ("bench-renewals.svg", "Renewals per second", "renewals.per_second"),
     ];
     charts.into_iter().filter_map(|(file, title, figure)| Some((file, chart(figures, title, figure)?)))
 }

@@ -1,4 +1,13 @@
-//! What Leasehold aims at, beside what was measured. docs/costs.md says what stands in the way of each goal.
+//! What Leasehold aims at, beside what was measured.
+//!
+//! On two shared cores, even canned answers reach only four to seven times Kea's rate. `perf record` shows these limits:
+//!
+//! - The packet threads spend about two thirds of their time in the kernel.
+//! - A standby frontend costs as much as the active one, because it decodes every message and merges every lease.
+//! - A store node spends a fifth of its time on cache misses in its indexes, and a fifth on database flushes.
+//! - With `commit_wait`, the fixed cost of each log entry dominates. That profile is flat, as is the one for startup.
+//! - Tail latency comes from store nodes occupying both cores. `nice` reduces it but leaves throughput unchanged.
+//!   `chrt --idle` raises throughput only by letting the store fall behind.
 
 use crate::contestant::Contestant::{
     self, Canned, Kea, KeaPair, KeaPostgresql, Leasehold, LeaseholdCommitWait, LeaseholdPair,

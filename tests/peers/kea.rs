@@ -51,7 +51,10 @@ fn start(lab: &Lab, side: Side, database: Option<Value>, hooks: &Value) -> Resul
     fs::create_dir(folder)?;
     let memfile = json!({ "type": "memfile", "name": folder.join("leases.csv"), "lfc-interval": 0 });
     let logger = |name: &str, severity: &str| json!({ "name": name, "severity": severity, "output_options": [{ "output": "stdout" }] });
-    // Of the numbers that were tried, this suits Kea best: docs/figures.md#throughput.
+    // Of the numbers that were tried, this suits Kea best: docs/design/performance.md#throughput.
+    // Relative to four threads on two cores: with memfile, two threads renew more slowly and no threading reaches
+    // 0.7 times the rate. With PostgreSQL, 16 threads reach 0.66 times the new leases and 1.1 times the renewals,
+    // or 1.1 and 1.4 times without the triggers that update the single subnet's statistics row.
     let threads = 2 * std::thread::available_parallelism()?.get();
     let file = json!({ "Dhcp6": {
         "interfaces-config": { "interfaces": [format!("eth0/{}", lab.near_address(side))] },

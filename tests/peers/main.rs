@@ -3,6 +3,9 @@
 //! In each round every [`Contestant`] starts anew, in network namespaces of its own, and gets the same load. So a busy
 //! hour of the machine hits all of them alike. [`rates`] measures that, [`cores`] what a second core gains, and
 //! [`scale`] what many leases cost Leasehold. The figures are printed as tables, and saved as JSON and as charts.
+//!
+//! To evaluate a change, measure both binaries in one run, with `--only kea,leasehold --other FILE`. Separate runs
+//! differ by more than most changes gain.
 
 mod charts;
 mod contestant;

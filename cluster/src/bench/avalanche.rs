@@ -216,8 +216,11 @@ fn check_store(
         return Err(Failure::new(ExitKind::Judged, message));
     }
     if (held.len() as u64) < report.clients_bound {
-        let message =
-            format!("{} clients are bound, but only {} have a lease in the store", report.clients_bound, held.len());
+        let message = format!(
+            "{} clients are bound, but only {} have a lease in the store",
+            report.clients_bound,
+            held.len()
+        );
         return Err(Failure::new(ExitKind::Judged, message));
     }
     Ok(())
@@ -268,7 +271,9 @@ impl fmt::Display for Comparison<'_> {
         self.line(f, "all clients started (s)", 3, &|run| {
             run.report.avalanche.as_ref().map_or(0.0, |a| as_f64(a.begun_within_ms) / 1e3)
         })?;
-        self.line(f, "responses dropped by the generator", 0, &|run| as_f64(run.report.datagrams_dropped_here))?;
+        self.line(f, "responses dropped by the generator", 0, &|run| {
+            as_f64(run.report.datagrams_dropped_here)
+        })?;
         self.line(f, "frontend CPU time (s)", 2, &|run| run.frontend_cpu.as_secs_f64())
     }
 }

@@ -1,5 +1,5 @@
 //! `leasehold store-export -c FILE OUT`: the state of a stopped store node in one file
-//! (docs/operations/lost-quorum.md).
+//! (docs/guides/recovery.md).
 
 use std::path::PathBuf;
 

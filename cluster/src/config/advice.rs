@@ -182,8 +182,7 @@ fn certificates(table: &Table<'_>, files: &TlsFiles, wanted: Option<(&str, Role,
         }
     }
     if files.crl.is_none() && wanted.is_some() {
-        let message =
-            "not set, so revoked certificates are accepted; set it to the CA's crl.pem";
+        let message = "not set, so revoked certificates are accepted; set it to the CA's crl.pem";
         table.warning(table.at, "crl", message);
     }
     if !whole {
@@ -214,7 +213,9 @@ fn certificates(table: &Table<'_>, files: &TlsFiles, wanted: Option<(&str, Role,
         table.warning(table.place("cert"), "cert", message);
     }
     if let Some(why) = material.is_refused() {
-        let message = format!("every node will reject this certificate ({why}); issue a new one with `leasehold certs issue`");
+        let message = format!(
+            "every node will reject this certificate ({why}); issue a new one with `leasehold certs issue`"
+        );
         table.warning(table.place("cert"), "cert", message);
     }
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();

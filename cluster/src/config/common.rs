@@ -143,7 +143,10 @@ pub(super) fn read_security(
         }
         (None, Some(tls)) => read_tls(tls, source).map(SecurityConfig::Tls),
         (None, None) => {
-            root.missing("tls", "add a [tls] table with ca, cert and key, as printed by `leasehold certs issue`");
+            root.missing(
+                "tls",
+                "add a [tls] table with ca, cert and key, as printed by `leasehold certs issue`",
+            );
             None
         }
     }
@@ -151,7 +154,11 @@ pub(super) fn read_security(
 
 pub(super) fn read_tls(mut table: Table<'_>, source: &Source) -> Option<TlsFiles> {
     let path = |text: &str| {
-        if text.is_empty() { Err("must not be empty; specify a file".to_owned()) } else { Ok(source.resolve(text)) }
+        if text.is_empty() {
+            Err("must not be empty; specify a file".to_owned())
+        } else {
+            Ok(source.resolve(text))
+        }
     };
     let ca = table.required("ca", "specify the cluster's CA certificate file", path);
     let cert = table.required("cert", "specify this node's certificate file", path);
@@ -242,10 +249,7 @@ mod tests {
         }
         for (bad, why) in [
             ("store-1:75480", "`: port 75480 is out of range"),
-            (
-                "[2001:db8:ff:1]:7548",
-                "`: 2001:db8:ff:1 has only 4 of 8 groups; add the rest, or use `::`",
-            ),
+            ("[2001:db8:ff:1]:7548", "`: 2001:db8:ff:1 has only 4 of 8 groups; add the rest, or use `::`"),
             ("[::1]:0", "`: port 0 is out of range"),
             ("2001:db8::1:7548", "`: expected HOST:PORT or [IPV6]:PORT"),
         ] {

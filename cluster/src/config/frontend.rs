@@ -117,13 +117,18 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
     let own = frontend.required("name", "specify the frontend name used in its certificate", |text| {
         FrontendId::new(text).map_err(|error| error.to_string())
     });
-    let cluster =
-        frontend.required("cluster", "specify the cluster name used in the certificates", name("cluster name"));
+    let cluster = frontend.required(
+        "cluster",
+        "specify the cluster name used in the certificates",
+        name("cluster name"),
+    );
     let (has_store, store_at) = (frontend.has("store"), frontend.place("store"));
     let store = frontend.list("store", peer_address);
     if !has_store {
-        frontend
-            .missing("store", "list the store nodes, such as [\"store-1:7547\", \"store-2:7547\", \"store-3:7547\"]");
+        frontend.missing(
+            "store",
+            "list the store nodes, such as [\"store-1:7547\", \"store-2:7547\", \"store-3:7547\"]",
+        );
     } else if store.is_empty() {
         frontend.problem(store_at, "store", "no valid address; list at least one store node");
     }
@@ -144,8 +149,11 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
         problems.add(
             address.at,
             "frontend.listen_address",
-            format!("a socket bound to {} cannot receive multicast, which [[interface]] requires; remove either \
-                 this key or the [[interface]] tables", address.value),
+            format!(
+                "a socket bound to {} cannot receive multicast, which [[interface]] requires; remove either \
+                 this key or the [[interface]] tables",
+                address.value
+            ),
         );
     }
     let addresses: Vec<(String, Located<String>)> =
@@ -183,7 +191,9 @@ fn socket_path(source: &Source, text: &str) -> Result<PathBuf, String> {
     let len = path.as_os_str().len();
     if len > SOCKET_PATH_MAX {
         let path = path.display();
-        return Err(format!("`{path}` is {len} bytes long; the limit for a socket path is {SOCKET_PATH_MAX}"));
+        return Err(format!(
+            "`{path}` is {len} bytes long; the limit for a socket path is {SOCKET_PATH_MAX}"
+        ));
     }
     Ok(path)
 }

@@ -32,7 +32,11 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Option<LeasequeryCo
     let has_tls = table.has("tls");
     let tls = table.table("tls").and_then(|tls| read_tls(tls, source));
     for (key, is_wrong, message) in [
-        ("active", active && !bulk, "requires `bulk = true`, because requestors start with a bulk leasequery"),
+        (
+            "active",
+            active && !bulk,
+            "requires `bulk = true`, because requestors start with a bulk leasequery",
+        ),
         (
             "active",
             active && !has_tls && !insecure,

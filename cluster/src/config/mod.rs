@@ -212,7 +212,10 @@ fn kind(source: &Source) -> Result<Kind, ConfigErrors> {
             (Some((_, kind)), None) => return Some(*kind),
             (None, _) => {
                 let known = || KIND_KEYS.iter().flat_map(|(keys, _)| keys.iter().copied());
-                let slips = root.rest().into_iter().filter_map(|(key, at, _)| Some((key, at, nearest(key, known())?)));
+                let slips = root
+                    .rest()
+                    .into_iter()
+                    .filter_map(|(key, at, _)| Some((key, at, nearest(key, known())?)));
                 match slips.min_by_key(|(_, at, _)| *at) {
                     Some((key, at, meant)) => {
                         problems.add(at, key, format!("unknown key; did you mean `{meant}`?"));

@@ -15,7 +15,9 @@ impl std::fmt::Display for Odd {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { character, what, instead } = self;
         match ascii_of(*character) {
-            Some(ascii) => write!(f, "{character} (U+{:04X}), {what}; replace it with {ascii}", u32::from(*character)),
+            Some(ascii) => {
+                write!(f, "{character} (U+{:04X}), {what}; replace it with {ascii}", u32::from(*character))
+            }
             None => write!(f, "{what} (U+{:04X}); {instead}", u32::from(*character)),
         }
     }

@@ -85,7 +85,8 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         return None;
     };
     let own = store.required("name", "specify the node name used in its certificate", name("node name"));
-    let cluster = store.required("cluster", "specify the cluster name used in the certificates", name("cluster name"));
+    let cluster =
+        store.required("cluster", "specify the cluster name used in the certificates", name("cluster name"));
     let data = store.required("data", "specify this node's data directory", |text| {
         if text.is_empty() {
             Err("must not be empty; specify a directory".to_owned())
@@ -93,8 +94,11 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
             Ok(problems.source.resolve(text))
         }
     });
-    let listen =
-        store.required("listen", "specify the address and port to listen on, such as \"[::]:7547\"", listen_address);
+    let listen = store.required(
+        "listen",
+        "specify the address and port to listen on, such as \"[::]:7547\"",
+        listen_address,
+    );
     let nodes = read_nodes(&mut store, own.as_ref());
     store.done();
 
@@ -119,9 +123,10 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         history::read(&mut root, problems.source, data.as_ref().map_or(Path::new(""), |data| &data.value));
     let timing = read_raft(&mut root);
     let dns_keys = root.table("dns").and_then(|mut table| {
-        let keys = table.required("keys", "specify the file that contains the TSIG keys for DNS updates", |text| {
-            Ok(problems.source.resolve(text))
-        });
+        let keys =
+            table.required("keys", "specify the file that contains the TSIG keys for DNS updates", |text| {
+                Ok(problems.source.resolve(text))
+            });
         table.done();
         Some(keys?.value)
     });
@@ -157,11 +162,18 @@ fn read_nodes(store: &mut Table<'_>, own: Option<&Located<String>>) -> Vec<Locat
     let mut complete = true;
     for mut table in tables {
         let node = table.required("name", "specify the node name used in its certificate", name("node name"));
-        let address =
-            table.required("address", "specify the node's address and port, such as \"store-1:7547\"", peer_address);
+        let address = table.required(
+            "address",
+            "specify the node's address and port, such as \"store-1:7547\"",
+            peer_address,
+        );
         for other in &nodes {
             if let Some(node) = node.as_ref().filter(|node| node.value == other.value.name) {
-                table.problem(node.at, "name", format!("`{}` is listed twice; node names must be unique", node.value));
+                table.problem(
+                    node.at,
+                    "name",
+                    format!("`{}` is listed twice; node names must be unique", node.value),
+                );
             }
             if let Some(address) = address.as_ref().filter(|address| address.value == other.value.address) {
                 table.problem(address.at, "address", format!("`{}` is listed twice", address.value));
@@ -183,8 +195,7 @@ fn read_nodes(store: &mut Table<'_>, own: Option<&Located<String>>) -> Vec<Locat
         && complete
         && !nodes.iter().any(|node| node.value.name == own.value)
     {
-        let message =
-            format!("`{}` has no [[store.node]] entry; add one or correct the name", own.value);
+        let message = format!("`{}` has no [[store.node]] entry; add one or correct the name", own.value);
         store.problem(own.at, "name", message);
     }
     nodes

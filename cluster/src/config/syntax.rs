@@ -47,9 +47,7 @@ fn cause(source: &Source, offset: usize) -> Option<String> {
         return Some(source.undecoded_message(*at, *octet));
     }
     if line.trim_start().starts_with("```") {
-        return Some(
-            "unexpected Markdown code fence; delete this line".to_owned(),
-        );
+        return Some("unexpected Markdown code fence; delete this line".to_owned());
     }
     let (column, odd) = odd::in_line(line)?;
     Some(format!("invalid TOML: column {column} contains {odd}"))

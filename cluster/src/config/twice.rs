@@ -16,16 +16,18 @@ pub(super) fn explain(source: &Source, offset: usize) -> (usize, String) {
         let rest = source.text.get(offset..).unwrap_or_default();
         let end = rest.find(|c: char| !c.is_alphanumeric() && !matches!(c, '_' | '-')).unwrap_or(rest.len());
         let key = &rest[..end];
-        return (
-            offset,
-            format!("invalid TOML: duplicate key `{key}`; remove one of the definitions"),
-        );
+        return (offset, format!("invalid TOML: duplicate key `{key}`; remove one of the definitions"));
     };
     let first = first_heading(&source.text[..begin], name);
     match first {
         Some((at, false)) if is_array => {
             let line = source.line(begin);
-            (at, format!("[{name}] conflicts with the array of tables on line {line}; use [[{name}]] here too"))
+            (
+                at,
+                format!(
+                    "[{name}] conflicts with the array of tables on line {line}; use [[{name}]] here too"
+                ),
+            )
         }
         _ if ARRAYS.contains(&name) => {
             (begin, format!("duplicate table [{name}]; use [[{name}]] for each entry"))

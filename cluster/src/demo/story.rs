@@ -151,7 +151,10 @@ fn bring_up(folder: PathBuf) -> Result<LocalCluster, Failure> {
     let options =
         Options { folder, binary, stores: 3, frontends: vec!["fe-a".to_owned(), "fe-b".to_owned()] };
     let mut cluster = LocalCluster::lay_out(options)?;
-    say("files", &format!("wrote certificates and configuration files to {}", cluster.layout().folder().display()))?;
+    say(
+        "files",
+        &format!("wrote certificates and configuration files to {}", cluster.layout().folder().display()),
+    )?;
     cluster.start_all()?;
     let leader = cluster.leader()?;
     say("store", &format!("started 3 nodes with mutual TLS; {leader} is the leader"))?;
@@ -217,7 +220,10 @@ fn play(cluster: &mut LocalCluster, runs: &[Run], total: Duration) -> Result<Com
             Scene::KillFrontend => {
                 committed.extend(active(&cluster.leases()?));
                 cluster.kill("fe-a")?;
-                format!("killed the active frontend, fe-a, with SIGKILL ({} leases committed so far)", committed.len())
+                format!(
+                    "killed the active frontend, fe-a, with SIGKILL ({} leases committed so far)",
+                    committed.len()
+                )
             }
             Scene::RestartFrontend => {
                 cluster.start("fe-a")?;
@@ -308,7 +314,10 @@ fn explain(cluster: &LocalCluster) -> Result<(), Failure> {
         "    {program} load --relay --link-address {LINK_ADDRESS} {} --clients 1000",
         servers.join(" ")
     ));
-    lines.push(format!("Logs are in {}/*.log. To stop the cluster and delete its files, run:", layout.folder().display()));
+    lines.push(format!(
+        "Logs are in {}/*.log. To stop the cluster and delete its files, run:",
+        layout.folder().display()
+    ));
     let pids: Vec<String> = cluster.pids().iter().map(|(_, pid)| pid.to_string()).collect();
     lines.push(format!("    kill {}; rm -r {}", pids.join(" "), layout.folder().display()));
     output::print(lines.join("\n"))

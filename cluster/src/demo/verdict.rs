@@ -79,9 +79,10 @@ impl Verdict {
                         after.iter().filter(of_client).map(|(prefix, _)| prefix.to_string()).collect();
                     let duid: String = held.duid.iter().map(|octet| format!("{octet:02x}")).collect();
                     let has = if instead.is_empty() { "nothing".to_owned() } else { instead.join(", ") };
-                    verdict
-                        .promised_not_in_store
-                        .push(format!("{} held by client {duid} (the store has {has} for this client)", held.prefix));
+                    verdict.promised_not_in_store.push(format!(
+                        "{} held by client {duid} (the store has {has} for this client)",
+                        held.prefix
+                    ));
                 }
             }
         }

@@ -70,7 +70,10 @@ pub(super) fn judge(loaded: &Loaded, wanted: Option<&str>) -> Vec<Verdict> {
             format!("correct `name` or `cert` in the node's file; or {}", issue(wanted)),
         ));
     } else if let Some(why) = &loaded.refused {
-        verdicts.push(finding(format!("other nodes will reject the certificate: {why}"), issue(&loaded.identity)));
+        verdicts.push(finding(
+            format!("other nodes will reject the certificate: {why}"),
+            issue(&loaded.identity),
+        ));
     } else if loaded.ends_soon {
         verdicts.push(finding(
             format!("the certificate {}", ends(loaded.ends_in_secs)),
@@ -80,7 +83,10 @@ pub(super) fn judge(loaded: &Loaded, wanted: Option<&str>) -> Vec<Verdict> {
     }
     if loaded.begins_in_secs > 0 {
         verdicts.push(finding(
-            format!("according to this machine's clock, the certificate is not valid for another {}", span(loaded.begins_in_secs)),
+            format!(
+                "according to this machine's clock, the certificate is not valid for another {}",
+                span(loaded.begins_in_secs)
+            ),
             "synchronise the clock: `timedatectl set-ntp true`. If it is correct, fix the clock on the \
              CA's machine and renew the certificate",
         ));
@@ -108,7 +114,9 @@ pub(super) fn unusable(error: &TlsError) -> Verdict {
             return Verdict::Unchecked(format!("{error}; run this as root, or as the node's user"));
         }
         TlsError::KeyExposed { path, .. } => format!("run `chmod o= {}`", path.display()),
-        TlsError::KeyMismatch { .. } => "install a matching certificate and key as `cert` and `key`".to_owned(),
+        TlsError::KeyMismatch { .. } => {
+            "install a matching certificate and key as `cert` and `key`".to_owned()
+        }
         TlsError::Chain { .. } => "install the CA's ca.pem and crl.pem as `ca` and `crl`".to_owned(),
         _ => "correct the path under [tls], or copy the file again from the CA's machine".to_owned(),
     };

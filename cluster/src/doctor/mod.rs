@@ -70,8 +70,6 @@ pub(crate) fn run(command: &DoctorCommand) -> Result<(), Failure> {
     match (unasked, report.findings.len()) {
         (Some(failure), _) => Err(failure),
         (None, 0) => Ok(()),
-        (None, count) => {
-            Err(Failure::new(ExitKind::NeedsPerson, format!("problems found: {count}")))
-        }
+        (None, count) => Err(Failure::new(ExitKind::NeedsPerson, format!("problems found: {count}"))),
     }
 }

@@ -47,7 +47,9 @@ impl Table {
     /// A pool that leases nothing, since only links with a pool are served. `place`: that of the link among all.
     pub(super) fn idle_pool(name: &str, link: &str, on_link: Prefix, place: usize) -> Self {
         let mut table = Self::new("[[pool]]");
-        table.comments = vec!["Placeholder pool that assigns no leases. A link is served only if it has a pool.".to_owned()];
+        table.comments = vec![
+            "Placeholder pool that assigns no leases. A link is served only if it has a pool.".to_owned(),
+        ];
         table.set("name", name);
         table.set("link", link);
         if values::is_link_local(on_link) {

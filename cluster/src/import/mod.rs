@@ -120,6 +120,9 @@ fn convert(arguments: &Arguments, import: fn(&Arguments) -> Result<Imported, Str
 fn write_new(path: &Path, text: &str) -> Result<(), Failure> {
     let written = std::fs::File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
     written.map_err(|error| {
-        Failure::new(ExitKind::Other, format!("cannot write {}: {error}; specify a different file", path.display()))
+        Failure::new(
+            ExitKind::Other,
+            format!("cannot write {}: {error}; specify a different file", path.display()),
+        )
     })
 }

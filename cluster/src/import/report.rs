@@ -89,6 +89,8 @@ impl Report {
         }
         text.extend(self.notes.iter().map(|note| format!("note: {note}\n")));
         let [taken, changed, left_out] = parts.map(|lines| lines.len());
-        format!("{text}{taken} parameters converted, {changed} converted with changes, {left_out} not converted")
+        format!(
+            "{text}{taken} parameters converted, {changed} converted with changes, {left_out} not converted"
+        )
     }
 }

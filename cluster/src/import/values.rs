@@ -43,10 +43,9 @@ pub(super) fn encode(types: &[&str], is_array: bool, data: &str) -> Result<(Vec<
         _ => {}
     }
     let again = types.last().filter(|_| is_array).into_iter().cycle();
-    let each =
-        types.iter().chain(again).zip(&values).map(|(kind, value)| {
-            one(kind, value).ok_or_else(|| format!("`{value}` is not a valid {kind} value"))
-        });
+    let each = types.iter().chain(again).zip(&values).map(|(kind, value)| {
+        one(kind, value).ok_or_else(|| format!("`{value}` is not a valid {kind} value"))
+    });
     Ok((each.collect::<Result<Vec<_>, _>>()?.concat(), !is_array && values.len() > types.len()))
 }
 
@@ -97,7 +96,8 @@ pub(super) fn prefix(text: &str) -> Option<Prefix> {
 /// Kea's notation for an encrypted resolver (RFC 9463): priority, name, addresses, parameters.
 fn resolver(values: &[String]) -> Result<Vec<u8>, String> {
     let text = |text: &str| Value::Text(text.to_owned());
-    let whole = |text: &str| text.parse().map(Value::Integer).map_err(|_| format!("`{text}` is not a number"));
+    let whole =
+        |text: &str| text.parse().map(Value::Integer).map_err(|_| format!("`{text}` is not a number"));
     let parameter = |said: &str| {
         let (key, value) = said.split_once('=').unwrap_or((said, ""));
         let value = match key {

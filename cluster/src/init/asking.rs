@@ -102,9 +102,8 @@ pub(super) fn ask(
     };
     if command.interface.is_none() {
         let first = here.first().map_or("none", |(name, _)| name);
-        command.interface = talk
-            .ask_all("Frontend interface on the client link, or none", first, &[0, 1], name)?
-            .pop();
+        command.interface =
+            talk.ask_all("Frontend interface on the client link, or none", first, &[0, 1], name)?.pop();
     }
     if command.relay_interface.is_none() {
         command.relay_interface =

@@ -87,7 +87,9 @@ impl Site {
             ));
         }
         if command.frontend.len() > FRONTENDS_MAX {
-            return Err(format!("--frontend accepts at most {FRONTENDS_MAX} machines; you can add more frontends later"));
+            return Err(format!(
+                "--frontend accepts at most {FRONTENDS_MAX} machines; you can add more frontends later"
+            ));
         }
         let letter = |at| ('a'..='z').nth(at).unwrap_or('z');
         Ok(Self {

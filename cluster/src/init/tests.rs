@@ -73,7 +73,11 @@ fn a_person_is_asked_again_after_a_slip() {
     assert_eq!((site.stores.len(), site.frontends.len(), site.dns.len()), (3, 2, 1));
     assert_eq!((site.interface.as_deref(), site.relay_interface), (Some("eth7"), None));
     let asked = String::from_utf8(asked).unwrap();
-    for words in ["/64` is not an interface name", "`2001:db8::` is not an IPv6 prefix", "/60 is too small to contain a /56"] {
+    for words in [
+        "/64` is not an interface name",
+        "`2001:db8::` is not an IPv6 prefix",
+        "/60 is too small to contain a /56",
+    ] {
         assert!(asked.contains(words), "{asked}");
     }
     assert!(asking::ask(&mut InitCommand::default(), &mut Vec::new(), &mut &b"\n"[..]).is_err());

@@ -205,11 +205,13 @@ pub fn run(command: LoadCommand) -> Result<(), Failure> {
          whether the pool is exhausted or closed to these clients";
         Err(Failure::new(ExitKind::Judged, message))
     } else if report.exchanges == 0 {
-        let message =
-            "no client received a response; check that a frontend serves the clients' link and receives \
+        let message = "no client received a response; check that a frontend serves the clients' link and receives \
              messages from their relay";
         Err(Failure::new(ExitKind::Judged, message))
     } else {
-        Err(Failure::new(ExitKind::Judged, "found invalid responses or duplicate assignments; see the report"))
+        Err(Failure::new(
+            ExitKind::Judged,
+            "found invalid responses or duplicate assignments; see the report",
+        ))
     }
 }

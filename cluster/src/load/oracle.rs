@@ -1,8 +1,10 @@
 //! Finds addresses and prefixes that were promised to two clients at the same time.
 //!
 //! Keeps what each Reply promised, from its receipt until the promise runs out or the client gives it back. It knows
-//! nothing else of the servers (docs/design.md#what-the-rules-guarantee). It is pure: time is an argument. It keeps at
+//! nothing else of the servers (docs/design/safety.md#guarantees-and-assumptions). It is pure: time is an argument. It keeps at
 //! most about twice as many promises as are in force.
+//!
+//! Duplicates between two generator processes can be found only through the store's list of leases.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -177,8 +177,9 @@ impl LoadCommand {
     pub(super) fn plan(&self) -> Result<Plan, String> {
         let target = match (&self.interface, self.link_address) {
             (Some(name), _) => {
-                let index = nix::net::if_::if_nametoindex(name.as_str())
-                    .map_err(|errno| format!("interface {name}: {errno}; run `ip link` to list interfaces"))?;
+                let index = nix::net::if_::if_nametoindex(name.as_str()).map_err(|errno| {
+                    format!("interface {name}: {errno}; run `ip link` to list interfaces")
+                })?;
                 Target::Direct { interface_index: index }
             }
             (None, Some(link_address)) => Target::Relay { servers: self.server.clone(), link_address },
@@ -188,9 +189,8 @@ impl LoadCommand {
         };
         let seed = match self.seed {
             Some(seed) => seed,
-            None => {
-                getrandom::u64().map_err(|error| format!("cannot generate a random seed: {error}; specify --seed"))?
-            }
+            None => getrandom::u64()
+                .map_err(|error| format!("cannot generate a random seed: {error}; specify --seed"))?,
         };
         let in_flight = match (self.in_flight, self.rate) {
             (None, None) => Some(IN_FLIGHT_DEFAULT),

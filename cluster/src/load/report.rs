@@ -2,6 +2,9 @@
 //!
 //! The field names never change. Latencies are in microseconds, from the first sending of a message to its answer.
 //! Waits are in milliseconds, from a client's first Solicit or Renew to its Reply.
+//!
+//! A run passes if no response was wrong, even if clients were refused. The lease count is a count of clients.
+//! Final Releases count as exchanges but not towards the rate. An interrupted run prints no report.
 
 use std::collections::BTreeMap;
 use std::fmt;

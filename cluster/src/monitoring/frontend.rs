@@ -78,7 +78,12 @@ fn messages(sheet: &mut Sheet, figures: &FrontendFigures) {
     ];
     sheet.counters("frontend_messages_sent", "Messages sent to clients", ["type"], sent);
     let answered = Cause::ALL.iter().map(|cause| ([cause.name()], counted.answered_because(*cause)));
-    sheet.counters("frontend_answers", "Responses, by the reason that this frontend answered", ["cause"], answered);
+    sheet.counters(
+        "frontend_answers",
+        "Responses, by the reason that this frontend answered",
+        ["cause"],
+        answered,
+    );
     let discarded = Discard::ALL.iter().map(|reason| ([reason.name()], counted.discarded(*reason)));
     sheet.counters("frontend_discards", "Messages discarded without a response", ["reason"], discarded);
     sheet.counter(
@@ -152,11 +157,7 @@ fn session(sheet: &mut Sheet, figures: &FrontendFigures) {
         "Leases assigned by this frontend that the store has recorded for another client",
         leases.conflicts,
     );
-    sheet.counter(
-        "frontend_clock_jumps",
-        "Machine pauses and clock steps detected",
-        figures.clock_jumps,
-    );
+    sheet.counter("frontend_clock_jumps", "Machine pauses and clock steps detected", figures.clock_jumps);
 }
 
 fn pools(sheet: &mut Sheet, pools: &[PoolBudget]) {

@@ -1,6 +1,6 @@
 //! What a running process shows to machines: `/metrics`, `/livez` and `/readyz` over HTTP, and its state to systemd.
 //!
-//! Store nodes and frontends keep their own figures. This module names them; docs/operations/metrics.md has the table.
+//! Store nodes and frontends keep their own figures. This module names them; docs/reference/metrics.md has the table.
 
 mod frontend;
 mod http;
@@ -54,23 +54,26 @@ pub(crate) async fn watch(process: Arc<dyn Watched>, listener: Option<TcpListene
 /// All metrics of a process.
 fn sheet(process: &dyn Watched) -> Sheet {
     let mut sheet = Sheet::default();
-    sheet.gauges(
-        "build_info",
-        "Always 1, labelled with the version",
-        ["version"],
-        [([VERSION], 1)],
-    );
+    sheet.gauges("build_info", "Always 1, labelled with the version", ["version"], [([VERSION], 1)]);
     sheet.gauge("ready", "1 if /readyz reports ready", process.readiness().is_ok());
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     sheet.gauge("time_seconds", "Wall-clock time of this machine, in Unix seconds", now);
-    sheet.counter("log_lines_lost", "Log lines dropped by rate limiting or a blocked output", logging::lost_lines());
+    sheet.counter(
+        "log_lines_lost",
+        "Log lines dropped by rate limiting or a blocked output",
+        logging::lost_lines(),
+    );
     process.write(&mut sheet);
     sheet
 }
 
 /// The metrics that both kinds of process have, from their own sources.
 fn write_common(sheet: &mut Sheet, network_version: u64, certificate_until_unix_secs: Option<i64>) {
-    sheet.gauge("network_version", "Version of the active network configuration; 0 if there is none", network_version);
+    sheet.gauge(
+        "network_version",
+        "Version of the active network configuration; 0 if there is none",
+        network_version,
+    );
     let until = certificate_until_unix_secs.map(|secs| ([""; 0], u64::try_from(secs).unwrap_or(0)));
     sheet.gauges(
         "certificate_expiry_timestamp_seconds",

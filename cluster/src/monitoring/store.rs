@@ -88,11 +88,7 @@ fn raft(sheet: &mut Sheet, raft: &NodeMetrics, leads: bool) {
 }
 
 fn disk(sheet: &mut Sheet, StoreFigures { disk, surroundings, .. }: &StoreFigures) {
-    sheet.histogram(
-        "store_disk_write_seconds",
-        "Time to write and sync the Raft log",
-        &disk.writes,
-    );
+    sheet.histogram("store_disk_write_seconds", "Time to write and sync the Raft log", &disk.writes);
     sheet.gauge("store_disk_hangs", "1 if a log write has stalled", disk.hangs);
     let (space, history) = (surroundings.space, surroundings.history.as_ref());
     sheet.gauges(
@@ -101,7 +97,12 @@ fn disk(sheet: &mut Sheet, StoreFigures { disk, surroundings, .. }: &StoreFigure
         [],
         optional(space.map(|s| s.bytes)),
     );
-    sheet.gauges("store_disk_free_bytes", "Free space on the data directory's file system", [], optional(space.map(|s| s.free_bytes)));
+    sheet.gauges(
+        "store_disk_free_bytes",
+        "Free space on the data directory's file system",
+        [],
+        optional(space.map(|s| s.free_bytes)),
+    );
     sheet.counters(
         "store_history_changes",
         "Changes written to the lease history; absent without [history]",
@@ -115,7 +116,12 @@ fn disk(sheet: &mut Sheet, StoreFigures { disk, surroundings, .. }: &StoreFigure
         optional(history.map(|h| h.bytes)),
     );
     let failing = optional(history.map(|h| !h.problems.is_empty()));
-    sheet.gauges("store_history_failing", "1 if the lease history or its log cannot be written; absent without [history]", [], failing);
+    sheet.gauges(
+        "store_history_failing",
+        "1 if the lease history or its log cannot be written; absent without [history]",
+        [],
+        failing,
+    );
 }
 
 fn machine(sheet: &mut Sheet, counted: &Counters) {
@@ -159,7 +165,12 @@ fn cluster(sheet: &mut Sheet, cluster: &ClusterFigures) {
         open,
     );
     let closed = pools().map(|(name, pool)| (name, pool.closed));
-    sheet.gauges("pool_closed_slots", "Addresses or prefixes in ranges that are closed after a crash", ["pool"], closed);
+    sheet.gauges(
+        "pool_closed_slots",
+        "Addresses or prefixes in ranges that are closed after a crash",
+        ["pool"],
+        closed,
+    );
     let leases = pools().flat_map(|([name], pool)| {
         let states = pool.leases.iter().filter(|(state, _)| *state != LeaseState::FreeBackup);
         states.map(move |(state, count)| ([name, state.name()], *count))

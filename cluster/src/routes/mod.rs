@@ -1,4 +1,4 @@
-//! `leasehold routes`: the delegated prefixes and their next hops, as lines or as routes of the kernel (docs/routes.md).
+//! `leasehold routes`: the delegated prefixes and their next hops, as lines or as routes of the kernel (docs/guides/integrations.md).
 //!
 //! It asks the store and no frontend. While the store is out of reach, the routes stay as they are.
 

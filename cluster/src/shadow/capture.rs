@@ -106,15 +106,18 @@ pub(super) fn read(path: &Path, mut take: impl FnMut(Heard) -> bool) -> Result<(
             }
         }
     }
-    take(Heard::End(broken.map(|()| format!("{} is truncated; comparing the complete packets only", path.display()))));
+    take(Heard::End(
+        broken.map(|()| format!("{} is truncated; comparing the complete packets only", path.display())),
+    ));
     Ok(())
 }
 
 /// Opens a socket that hears what an interface receives and sends.
 pub(super) fn open(name: &str) -> Result<Socket, String> {
     let index = nix::net::if_::if_nametoindex(name).map_err(|_| format!("there is no interface `{name}`"))?;
-    let wrong =
-        |error: std::io::Error| format!("cannot capture on {name}: {error}. This requires root or CAP_NET_RAW");
+    let wrong = |error: std::io::Error| {
+        format!("cannot capture on {name}: {error}. This requires root or CAP_NET_RAW")
+    };
     let socket = Socket::new(Domain::PACKET, Type::DGRAM, None).map_err(wrong)?;
     socket.attach_filter(&filter()).map_err(wrong)?;
     if socket::setsockopt(&socket, sockopt::RcvBufForce, &BUFFER_LEN).is_err() {

@@ -90,8 +90,7 @@ impl Comparison<'_, '_> {
         };
         self.differ("answer", [live, ours].map(kind), |this| match (live, ours) {
             (_, None) if this.event.reason == "no_link" && this.event.relays.is_empty() => {
-                "no link is set for directly attached clients: use --interface NAME=LINK or --link"
-                    .to_owned()
+                "no link is set for directly attached clients: use --interface NAME=LINK or --link".to_owned()
             }
             (_, None) if this.event.reason == "client_not_allowed" => {
                 format!("{}{}", this.event.text, this.classes())
@@ -141,7 +140,8 @@ impl Comparison<'_, '_> {
                 let timers = [live, ours]
                     .map(|timers| format!("{} and {}", lifetime(timers.t1_secs), lifetime(timers.t2_secs)));
                 self.differ("T1 and T2", timers, |_| {
-                    "calculated as `t1` and `t2` times the shortest preferred lifetime in the response".to_owned()
+                    "calculated as `t1` and `t2` times the shortest preferred lifetime in the response"
+                        .to_owned()
                 });
                 break;
             }
@@ -169,8 +169,9 @@ impl Comparison<'_, '_> {
             && self.message.is_some_and(|m| matches!(m.kind, MessageKind::Release | MessageKind::Decline))
         {
             let statuses = ias.map(|ia| status(ia.and_then(|ia| ia.status)));
-            return self
-                .differ(about, statuses, |_| "Leasehold records only leases from pools and host reservations".to_owned());
+            return self.differ(about, statuses, |_| {
+                "Leasehold records only leases from pools and host reservations".to_owned()
+            });
         }
         let sources = [&live, &ours]
             .map(|leases| leases.iter().map(|(prefix, _)| self.source(*prefix)).collect::<BTreeSet<_>>());
@@ -245,7 +246,13 @@ impl Comparison<'_, '_> {
             });
             let (reason, is_expected) = self.why_lifetimes(prefix, live, ours);
             let [live, ours] = times;
-            self.found.push(Difference { about: format!("lifetimes of the {about}"), live, ours, reason, is_expected });
+            self.found.push(Difference {
+                about: format!("lifetimes of the {about}"),
+                live,
+                ours,
+                reason,
+                is_expected,
+            });
         }
     }
 
@@ -254,13 +261,18 @@ impl Comparison<'_, '_> {
         let pool =
             self.network.pools_at(prefix).next().filter(|_| self.machine.reservation(prefix).is_none());
         let Some(pool) = pool else {
-            return (format!("a fixed lease uses the lifetimes of its host, pool or link{}", self.classes()), false);
+            return (
+                format!("a fixed lease uses the lifetimes of its host, pool or link{}", self.classes()),
+                false,
+            );
         };
         let (name, lacks) = (&pool.name, live.valid_secs.abs_diff(ours.valid_secs));
         let is_first_lease = ours.valid_secs == pool.mclt.to_wire()
             && (ours.valid_secs < live.valid_secs || pool.mclt != pool.valid);
         let reason = if is_first_lease {
-            format!("the first lease is limited to the `mclt` of pool {name}; the first renewal gets the full lifetime")
+            format!(
+                "the first lease is limited to the `mclt` of pool {name}; the first renewal gets the full lifetime"
+            )
         } else if lacks > 0
             && live.preferred_secs.abs_diff(ours.preferred_secs).abs_diff(lacks) <= 1
             && lacks < ours.valid_secs / 2

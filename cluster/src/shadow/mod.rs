@@ -1,5 +1,5 @@
 //! `leasehold shadow`: hears what a live server is asked and answers, and tells where Leasehold would answer otherwise
-//! (docs/shadow.md).
+//! (docs/guides/migration.md).
 //!
 //! `capture` hears datagrams, and `pairs` finds the answer to each message. The `twin` gives its own, `compare` and
 //! `options` find the differences, and `tally` counts them. `following` keeps the twin's leases those of the live server.

@@ -97,7 +97,9 @@ impl Comparison<'_, '_> {
                 "not configured in [options] or for the client's link, pool, classes or host{}",
                 self.classes()
             ),
-            None => "added by the protocol, a relay, or the pool of another of the client's leases".to_owned(),
+            None => {
+                "added by the protocol, a relay, or the pool of another of the client's leases".to_owned()
+            }
         }
     }
 

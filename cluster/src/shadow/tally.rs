@@ -97,7 +97,10 @@ impl Tally {
             self.differences.iter().map(|kind| format!("{:>8}  {}", kind.count, kind.line())).collect();
         let notes = [
             (self.others, "more differences of other kinds"),
-            (self.only_expected, "messages differ only because `mclt` limits the first lease, which is expected"),
+            (
+                self.only_expected,
+                "messages differ only because `mclt` limits the first lease, which is expected",
+            ),
             (
                 if self.answered == 0 { self.compared } else { 0 },
                 "messages but no responses were captured: check that the capture covers both directions",

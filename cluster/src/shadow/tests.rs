@@ -91,7 +91,7 @@ fn each_difference_has_its_reason() {
         (
             "link = [",
             "class = [{ name = \"c\", test = \"unknown\", drop = true }]\nlink = [",
-            "policy does not allow this client; the client is in c",
+            "the client is denied by policy; the client is in c",
         ),
     ] {
         let found = differences(NETWORK, &NETWORK.replace(old, new), 1);

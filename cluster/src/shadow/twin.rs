@@ -101,8 +101,11 @@ impl Twin {
         let about = v1::VersionNote::default();
         let outcome =
             twin.apply(Command::ApplyNetwork { expected_version: 0, network: Box::new(network), about });
-        let network =
-            twin.machine.network().cloned().ok_or_else(|| format!("the network configuration was rejected: {outcome:?}"))?;
+        let network = twin
+            .machine
+            .network()
+            .cloned()
+            .ok_or_else(|| format!("the network configuration was rejected: {outcome:?}"))?;
         for piece in hosts.chunks(HOSTS_AT_ONCE) {
             let Some(Outcome::Hosts(results)) =
                 twin.apply(Command::PutHosts { hosts: piece.to_vec(), replace: false })
@@ -110,10 +113,7 @@ impl Twin {
                 continue;
             };
             for (host, result) in piece.iter().zip(results).filter(|(_, result)| !result.refusal.is_empty()) {
-                crate::output::tell(format_args!(
-                    "warning: skipping host {}: {}",
-                    host.name, result.refusal
-                ));
+                crate::output::tell(format_args!("warning: skipping host {}: {}", host.name, result.refusal));
             }
         }
         twin.hub.lead(twin.now, &twin.machine);

@@ -166,6 +166,6 @@ fn nodes_that_anybody_here_can_speak_to_say_so() {
             .stdout(out.try_clone().unwrap())
             .stderr(out);
         running.push(Running(command.spawn().unwrap()));
-        expect_told(&log, "every user of this machine can pass as any store node, frontend or administrator");
+        expect_told(&log, "any local user can impersonate a store node, frontend or administrator");
     }
 }

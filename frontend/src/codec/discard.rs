@@ -49,7 +49,7 @@ discards! {
     RelayTooDeep => "relay_too_deep", "the message has too many relay levels";
     /// A Relay-forward or Relay-reply without a Relay Message option.
     RelayWithoutMessage => "relay_without_message", "the Relay-forward has no Relay Message option";
-    /// A message type that only servers send (docs/requirements.md#messages-that-are-discarded).
+    /// A message type that only servers send (tests/requirements.md#messages-that-are-discarded).
     ServerMessage => "server_message", "only servers may send this message type";
     /// A registered message type that this server does not serve, or that is not expected from a server.
     UnsupportedMessage => "unsupported_message", "unsupported message type";

@@ -54,7 +54,7 @@ impl MessageKind {
 
     /// The kind of a message type octet.
     ///
-    /// Errors: why a message of any other type is dropped (SV-108, docs/requirements.md#messages-that-are-discarded).
+    /// Errors: why a message of any other type is dropped (SV-108, tests/requirements.md#messages-that-are-discarded).
     pub const fn from_wire(kind: u8) -> Result<Self, Discard> {
         match kind {
             msg::SOLICIT => Ok(MessageKind::Solicit),

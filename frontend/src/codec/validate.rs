@@ -9,7 +9,7 @@
 //! - obsolete options (IA_TA, Server Unicast) and those of relays, which are ignored in a client message, whatever
 //!   they hold (V-01, SV-156).
 //!
-//! The whole message must have what its kind needs (docs/requirements.md#messages-that-are-discarded). Whether a Server
+//! The whole message must have what its kind needs (tests/requirements.md#messages-that-are-discarded). Whether a Server
 //! Identifier names this server, and how the message came (SV-134), is judged by the engine. dhcproto 0.15 ignores the
 //! length of fixed-size options, and panics on a short Status Code where overflow checks are on. Source: RFC 9915
 //! §16, §21; RFC 9686 §4.2.1.

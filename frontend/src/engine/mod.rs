@@ -306,7 +306,7 @@ impl Engine {
     }
 
     /// Notes that the monotonic clock and the wall clock have moved apart. Nothing is promised until the store has
-    /// answered a new batch (docs/design.md#a-paused-machine).
+    /// answered a new batch (docs/design/safety.md#paused-machines).
     pub fn clock_jumped(&mut self, now: LocalTime) {
         self.leases.clock_jumped(now);
         // It is not known how long these Replies have been held.

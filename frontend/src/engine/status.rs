@@ -54,7 +54,7 @@ impl Engine {
     }
 
     /// The upper bound of cluster time; `None` if the store has proved none in this session
-    /// (docs/design.md#cluster-time).
+    /// (docs/design/safety.md#cluster-time).
     #[must_use]
     pub fn cluster_time_at_most(&self, now: LocalTime) -> Option<ClusterTime> {
         self.leases.cluster_time_at_most(now)

@@ -1,7 +1,7 @@
 //! The clocks of the frontend. Nothing else in the crate reads a clock, except tokio's timers.
 //!
 //! Owns the reading of CLOCK_BOOTTIME, which also counts while the machine is suspended, and of the wall clock. The
-//! wall clock has only the uses that docs/design.md#time allows: times in logs, and noticing that the two clocks have
+//! wall clock has only the uses that docs/design/safety.md#time allows: times in logs, and noticing that the two clocks have
 //! moved apart. Does not judge what that means. Out: [`LocalTime`], which is monotonic within this process and cannot
 //! be compared with anything outside it.
 
@@ -13,7 +13,7 @@ use nix::time::{ClockId, clock_gettime};
 
 /// How far monotonic and wall clock may move apart before a process must suspect that it was paused.
 ///
-/// Source: docs/design.md#a-paused-machine. Handlers compare it with [`ClockPair::drift_since`].
+/// Source: docs/design/safety.md#paused-machines. Handlers compare it with [`ClockPair::drift_since`].
 pub const PAUSE_SUSPECTED_AFTER: Duration = Duration::from_secs(1);
 
 /// The monotonic time now.

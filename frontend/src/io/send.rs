@@ -4,6 +4,9 @@
 //! Owns the headers that the call needs. Does not choose addresses, and tries no reply twice. In: the outbox and a
 //! position in it. Out: how many replies were sent. Invariant: raw pointers into the outbox live no longer than one
 //! call. Source: RFC 3542 §6.2 (source address and interface of a datagram).
+//!
+//! UDP segmentation offload is not used, because captures and raw-socket relays on the same machine would see one
+//! large packet.
 
 use std::net::{Ipv6Addr, SocketAddrV6};
 

@@ -3,6 +3,8 @@
 //! A requestor resumes by a time in whole seconds. So the changes of a second are sent together once it is over, by the
 //! times in the log, and the last of them has the next second as its base time. From there any frontend goes on without a
 //! gap or a double.
+//!
+//! Limitation: on shutdown the connection closes without the LEASEQUERY-DONE that RFC 7653 recommends.
 
 use std::io;
 use std::time::Duration;

@@ -75,8 +75,9 @@ pub struct Overload {
 }
 
 impl Overload {
-    /// Half of the cores send, and the others are left to the engine and the session. Why at most three:
-    /// docs/operations/scaling.md#more-cores.
+    /// Half of the cores send, and the others are left to the engine and the session. Sending costs about as
+    /// much as receiving and processing, so three senders keep up with the engine even behind a slow firewall.
+    /// There is only one engine thread because several would need locks on limits, ranges and the update order.
     pub(super) fn send_threads_for(&self, cores: usize) -> u8 {
         self.send_threads.unwrap_or_else(|| u8::try_from(cores / 2).unwrap_or(u8::MAX).min(3))
     }

@@ -10,7 +10,7 @@
 //! socket. They exchange data through queues for which the packet thread never waits. Invariants: a frontend starts even
 //! if it finds no store, and goes on serving if it loses the store. A clean stop tells the store everything or says that
 //! it could not, within [`STOP_WITHIN`].
-//! Source: FO-904 (service without the store), docs/design.md#r4-autonomy.
+//! Source: FO-904 (service without the store), docs/design/safety.md#r4-autonomy.
 
 mod config;
 mod error;

@@ -14,7 +14,7 @@
 //! - No numbered message is lost on the way out. A full line ends the connection, and the engine sends each unanswered
 //!   batch again on the next one.
 //!
-//! Source: docs/design.md#order.
+//! Source: docs/design/safety.md#message-ordering.
 
 mod addresses;
 mod line;

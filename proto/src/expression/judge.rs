@@ -76,7 +76,9 @@ impl<'a> Judge<'a> {
         let last = match self.test(&expression.test) {
             Ok(_) => None,
             Err(Stop::Unfit) => Some("a function argument has the wrong length".to_owned()),
-            Err(Stop::TooCostly) => Some("the evaluation cost limit was exceeded for this message".to_owned()),
+            Err(Stop::TooCostly) => {
+                Some("the evaluation cost limit was exceeded for this message".to_owned())
+            }
         };
         let words = |(place, holds, value): Seen| {
             let test = expression.text.get(place).unwrap_or_default().split_whitespace().collect::<Vec<_>>();

@@ -1,4 +1,4 @@
-//! The expressions by which classes test clients (docs/expressions.md). The language contains Kea's for DHCPv6.
+//! The expressions by which classes test clients (docs/reference/options.md#expressions). The language contains Kea's for DHCPv6.
 //!
 //! `parse` makes a `tree` of the text, `judge` applies it to the [`Facts`] of one message, and `never` finds out whether
 //! any message can pass it. Does not know what follows from a class.

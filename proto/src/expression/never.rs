@@ -123,7 +123,10 @@ fn alone(test: &Test, atom: &Atom, outcome: bool) -> Option<String> {
             (16, 16) => "; write addresses without quotes",
             _ => "",
         };
-        return Some(format!("compares values of different lengths ({has} and {} bytes){hint}", constant.len()));
+        return Some(format!(
+            "compares values of different lengths ({has} and {} bytes){hint}",
+            constant.len()
+        ));
     }
     let has = |is: fn(&u8) -> bool| constant.iter().any(is);
     Some(

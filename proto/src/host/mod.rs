@@ -1,5 +1,5 @@
 //! Hosts: single clients that an operator has written down, and the addresses and prefixes that are reserved for them
-//! (docs/design-hosts.md).
+//! (docs/design/safety.md).
 
 mod key;
 mod overlap;

@@ -136,8 +136,10 @@ pub(super) fn check(wire: &v1::Network, fail: &mut dyn FnMut(NetworkError)) -> O
     }
     for (i, relationship) in wire.relationships.iter().enumerate() {
         if is_server_name(&relationship.name) {
-            let message =
-                format!("`{}` is reserved for relationships created by [auto]; choose another name", relationship.name);
+            let message = format!(
+                "`{}` is reserved for relationships created by [auto]; choose another name",
+                relationship.name
+            );
             fail(NetworkError { item: Item::Relationship(i), field: "name", option: None, message });
         }
     }

@@ -109,7 +109,8 @@ pub fn check_complete(wire: &v1::Network) -> Result<(), Vec<NetworkError>> {
     let mut errors = Vec::new();
     let mut complain = |item, fields: Vec<&'static str>| {
         errors.extend(fields.into_iter().map(|field| {
-            let message = "has no value; set it explicitly, because the store does not apply defaults".to_owned();
+            let message =
+                "has no value; set it explicitly, because the store does not apply defaults".to_owned();
             NetworkError { item, field, option: None, message }
         }));
     };

@@ -2,7 +2,7 @@
 //! and what counts without it.
 //!
 //! From these tables follow reading a file and writing it back (`cluster`), the defaults and the check that no value is
-//! missing ([`super::fill_defaults`], [`super::check_complete`]), and the defaults in `docs/network-file.md`, which a
+//! missing ([`super::fill_defaults`], [`super::check_complete`]), and the defaults in `docs/reference/network-file.md`, which a
 //! test compares. Keys that fill several fields, or hold names and lists, are read and written one by one. A table has
 //! the order in which a file is read.
 
@@ -19,7 +19,7 @@ const DECLINE_QUARANTINE_SECS: u32 = 86_400;
 const AFFINITY_SECS: u32 = 86_400;
 /// The longest answer with options. Every link carries a packet of this size without fragments (SV-113).
 const ANSWER_OCTETS: u32 = 1280;
-/// A partner answers for the other once a client waited this long (docs/design-service.md).
+/// A partner answers for the other once a client waited this long (docs/design/failover.md).
 const TAKEOVER_AFTER_MS: u32 = 500;
 
 /// A key of items of one kind.

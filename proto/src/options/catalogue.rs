@@ -2,7 +2,7 @@
 //! and how often they may occur in a message.
 //!
 //! Knows only names and types. [`super::grammar`] reads the types. Sources: the IANA registry of DHCPv6 option codes
-//! for the columns ("Client ORO", "Singleton Option"), and the document in each row for its type. `docs/options.md` has
+//! for the columns ("Client ORO", "Singleton Option"), and the document in each row for its type. `docs/reference/options.md` has
 //! the same table, and a test compares the two.
 
 /// How many instances of an option one place may have, and how they are written.

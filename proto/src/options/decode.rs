@@ -44,7 +44,8 @@ fn read(ty: &Type, data: &mut &[u8]) -> Result<Value, String> {
         Type::Prefix4 => read_prefix4(data)?,
         Type::Name => Value::Text(read_name(data)?),
         Type::String => {
-            let text = std::str::from_utf8(std::mem::take(data)).map_err(|_| "is not valid UTF-8".to_owned())?;
+            let text =
+                std::str::from_utf8(std::mem::take(data)).map_err(|_| "is not valid UTF-8".to_owned())?;
             if text.is_empty() || text.contains('\0') {
                 return Err("is empty or contains a NUL character".to_owned());
             }
@@ -114,7 +115,8 @@ fn read_name(data: &mut &[u8]) -> Result<String, String> {
         if len == 0 {
             break;
         }
-        let label = std::str::from_utf8(take(data, len.into())?).map_err(|_| "is not a valid domain name".to_owned())?;
+        let label = std::str::from_utf8(take(data, len.into())?)
+            .map_err(|_| "is not a valid domain name".to_owned())?;
         labels.push(label);
     }
     let name = labels.join(".");

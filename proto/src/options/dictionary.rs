@@ -116,7 +116,10 @@ impl Dictionary {
             }
         }
         if definitions.len() > DEFINITIONS_MAX {
-            let message = format!("too many option definitions: {} (the limit is {DEFINITIONS_MAX})", definitions.len());
+            let message = format!(
+                "too many option definitions: {} (the limit is {DEFINITIONS_MAX})",
+                definitions.len()
+            );
             errors.push(DefinitionError { index: DEFINITIONS_MAX, field: "name", message });
         }
         dictionary.vendor = vendor_types(&dictionary.defined);
@@ -145,7 +148,10 @@ impl Dictionary {
                 return Err(("name", taken(name)));
             }
             if let Some(entry) = catalogue::by_code(code) {
-                return Err(("code", format!("{code} is the built-in option `{}`, which needs no definition", entry.name)));
+                return Err((
+                    "code",
+                    format!("{code} is the built-in option `{}`, which needs no definition", entry.name),
+                ));
             }
             if let Some(reserved) = catalogue::reserved(code) {
                 return Err(("code", format!("{code} cannot be configured: {}", reserved.what)));
@@ -192,8 +198,7 @@ impl Dictionary {
                 let message = match meant {
                     Some(meant) => format!("unknown option: did you mean `{meant}`?"),
                     None => {
-                        "unknown option; define it with [[option]], or set it by code under `raw`"
-                            .to_owned()
+                        "unknown option; define it with [[option]], or set it by code under `raw`".to_owned()
                     }
                 };
                 Err(message.into())

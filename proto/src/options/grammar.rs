@@ -1,7 +1,7 @@
 //! The type grammar: what the data of an option looks like, for the catalogue and for options that operators define.
 //!
 //! Owns the types, and reads them from text. Refuses types whose data could not be decoded: a field without a fixed or
-//! stated length must be the last one in its record. Knows no values. `docs/options.md` explains it; in short:
+//! stated length must be the last one in its record. Knows no values. `docs/reference/options.md` explains it; in short:
 //!
 //! ```text
 //! type = item *("," item) ["," "[" item *("," item) "]"]   a record; what is in [] may be left out as a whole
@@ -226,7 +226,10 @@ fn check_record(fields: &[Field], required: usize) -> Result<(), String> {
         field.ty.check()?;
     }
     if required < fields.len() && fields[required..].iter().all(|field| field.ty.may_be_empty()) {
-        return Err("the optional part in [] must be at least one byte long, so that its presence can be detected".to_owned());
+        return Err(
+            "the optional part in [] must be at least one byte long, so that its presence can be detected"
+                .to_owned(),
+        );
     }
     Ok(())
 }

@@ -2,8 +2,11 @@
 //!
 //! [`catalogue`] is the table of all options that can be configured, and [`grammar`] has the types of their data. A
 //! [`Dictionary`] adds the options that the operator defined, and converts written values ([`Value`]) to octets and
-//! back. Knows no files, no places where options are set, and no messages. `docs/options.md` describes the same for
+//! back. Knows no files, no places where options are set, and no messages. `docs/reference/options.md` describes the same for
 //! operators.
+//!
+//! Values are encoded once, when the file is read, and stored as bytes. The packet path only copies them, so a new
+//! option needs a catalogue entry but no protocol change or frontend upgrade.
 
 pub mod catalogue;
 mod decode;

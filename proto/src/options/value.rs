@@ -43,7 +43,9 @@ pub fn octets_of(text: &str) -> Result<Vec<u8>, String> {
         u8::try_from(char::from(*high).to_digit(16)? * 16 + char::from(*low).to_digit(16)?).ok()
     };
     let octets: Option<Vec<u8>> = digits.as_bytes().chunks(2).map(pair).collect();
-    octets.ok_or_else(|| format!("`{text}` is not hexadecimal: expected 0x followed by pairs of digits, or plain text"))
+    octets.ok_or_else(|| {
+        format!("`{text}` is not hexadecimal: expected 0x followed by pairs of digits, or plain text")
+    })
 }
 
 /// Writes octets in such a way that [`octets_of`] can read them. Plain text is written as it is.

@@ -88,8 +88,10 @@ pub enum TlsError {
         detail: String,
     },
     /// Plain text was configured for an address that other hosts can reach.
-    #[error("cannot listen on {address} without TLS: plain text is allowed on loopback addresses only; \
-     configure [tls]")]
+    #[error(
+        "cannot listen on {address} without TLS: plain text is allowed on loopback addresses only; \
+     configure [tls]"
+    )]
     NotLoopback {
         /// The address.
         address: SocketAddr,
@@ -120,8 +122,10 @@ pub enum ConnectError {
         detail: String,
     },
     /// Plain text was wanted to an address on another host.
-    #[error("cannot connect to {address} without TLS: plain text is allowed to loopback addresses only; \
-     configure [tls]")]
+    #[error(
+        "cannot connect to {address} without TLS: plain text is allowed to loopback addresses only; \
+     configure [tls]"
+    )]
     NotLoopback {
         /// The address.
         address: SocketAddr,
@@ -186,7 +190,9 @@ pub(super) fn explain(error: &rustls::Error) -> String {
             "the peer presented no certificate; it needs one issued by this cluster's CA".to_owned()
         }
         rustls::Error::InvalidCertificate(why) => explain_certificate(why),
-        rustls::Error::AlertReceived(alert) => format!("the peer rejected the connection: {}", explain_alert(*alert)),
+        rustls::Error::AlertReceived(alert) => {
+            format!("the peer rejected the connection: {}", explain_alert(*alert))
+        }
         rustls::Error::InvalidMessage(_) => "the peer does not speak TLS".to_owned(),
         other => other.to_string(),
     }
@@ -210,8 +216,9 @@ fn explain_certificate(error: &CertificateError) -> String {
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
             format!("the peer's certificate is not valid for this purpose ({error})")
         }
-        CertificateError::BadSignature => "the peer's certificate was signed by a different CA with the same name as ours"
-                .to_owned(),
+        CertificateError::BadSignature => {
+            "the peer's certificate was signed by a different CA with the same name as ours".to_owned()
+        }
         CertificateError::Other(other) => other.to_string(),
         other => format!("the peer's certificate is invalid ({other})"),
     }
@@ -224,14 +231,13 @@ fn explain_alert(alert: AlertDescription) -> String {
         }
         AlertDescription::CertificateRevoked => "our certificate has been revoked".to_owned(),
         AlertDescription::CertificateExpired => "our certificate has expired or is not valid yet".to_owned(),
-        AlertDescription::UnknownCA => {
-            "it does not trust the CA that signed our certificate".to_owned()
-        }
+        AlertDescription::UnknownCA => "it does not trust the CA that signed our certificate".to_owned(),
         AlertDescription::DecryptError => {
-            "it cannot verify our certificate's signature (a different CA with the same name?)"
-                .to_owned()
+            "it cannot verify our certificate's signature (a different CA with the same name?)".to_owned()
         }
-        AlertDescription::UnsupportedCertificate => "our certificate is not valid for this purpose".to_owned(),
+        AlertDescription::UnsupportedCertificate => {
+            "our certificate is not valid for this purpose".to_owned()
+        }
         AlertDescription::CertificateUnknown => {
             "our certificate is for a different cluster or node than expected; see the peer's log".to_owned()
         }

@@ -171,7 +171,10 @@ impl Table {
             return;
         };
         let held = self.held.get(identity).copied().unwrap_or(0);
-        self.end(key, &format!("connection limit reached ({held} open); this was the least active connection"));
+        self.end(
+            key,
+            &format!("connection limit reached ({held} open); this was the least active connection"),
+        );
     }
 
     /// Ends a connection and forgets it; its place is free at once.

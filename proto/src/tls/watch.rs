@@ -151,7 +151,9 @@ pub(super) fn expiry_warning(material: &Material, now_unix_secs: i64) -> Option<
     let remedy = "renew it with `leasehold certs renew` (no restart is needed)";
     Some(match left {
         ..=0 => {
-            format!("the certificate has expired: existing connections stay open, but new ones are refused; {remedy}")
+            format!(
+                "the certificate has expired: existing connections stay open, but new ones are refused; {remedy}"
+            )
         }
         1..=172_800 => format!("the certificate expires in {} hours: {remedy}", left / 3600),
         _ => format!("the certificate expires in {} days: {remedy}", left / 86_400),

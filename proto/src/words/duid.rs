@@ -249,7 +249,9 @@ mod tests {
             assert_eq!(odd(fine), None, "{fine}");
         }
         assert!(
-            odd("00:03:00:01:52:54:00:12:34").unwrap().contains("is 9 bytes long, but this DUID type requires 10")
+            odd("00:03:00:01:52:54:00:12:34")
+                .unwrap()
+                .contains("is 9 bytes long, but this DUID type requires 10")
         );
         assert!(odd("00:01:00:01:2a:3b:4c:5d:52:54:00:12:34").unwrap().contains("13 bytes"));
         assert!(odd("f8:1d:4f:ae:7d:ec:11:d0:a7:65:00:a0:c9:1e:6b:f6").unwrap().contains("00:04"));

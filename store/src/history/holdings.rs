@@ -1,4 +1,7 @@
 //! Makes holdings of changes: from a lease, its renewals and its end, one span of time.
+//!
+//! Limitation: no end is recorded for a fixed lease that expired between a backup and its restore, or for a fixed
+//! lease or registration that began after the backup. These appear held for their whole lifetime.
 
 use std::collections::{BTreeMap, BTreeSet};
 

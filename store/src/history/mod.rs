@@ -1,4 +1,4 @@
-//! The history: who had which address, from when to when, and by which path (docs/operations/history.md).
+//! The history: who had which address, from when to when, and by which path (docs/guides/history.md).
 //!
 //! Each node that is configured to keeps its own, from the entries that it applies. Nothing of it is in memory or on the
 //! way of a Reply. It is saved before the state copy, so a crash loses nothing. What a node missed all the same, because

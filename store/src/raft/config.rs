@@ -71,7 +71,7 @@ pub enum OnDamage {
     Rejoin,
 }
 
-/// How fast nodes notice that another one is silent: docs/operations/store-nodes.md#rafts-timings.
+/// How fast nodes notice that another one is silent: docs/guides/maintenance.md#tune-raft-timing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
     /// The time between two heartbeats of the leader.
@@ -88,6 +88,8 @@ impl Timing {
 
     /// Followers obey a leader that they heard within this time. A leader that has not heard a quorum for this long
     /// takes no more proposals.
+    ///
+    /// This is half of `silence` because openraft starts an election after the lease plus a random timeout.
     pub(crate) fn lease(&self) -> Duration {
         self.silence / 2
     }
@@ -178,6 +180,8 @@ impl NodeConfig {
             snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(self.snapshot_every_entries),
             // `trim` purges.
             max_in_snapshot_log_to_keep: u64::MAX,
+            // Has no effect in this openraft version: a follower gets a snapshot once the entries it needs are
+            // purged.
             replication_lag_threshold: self
                 .snapshot_every_entries
                 .saturating_mul(2)

@@ -59,6 +59,8 @@ pub(super) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
 /// A leader purges nothing until every stream to a follower has passed the index that was asked for last. So that index
 /// stays until it is purged: a slow follower would never reach one that moves on. A leader that is deposed meanwhile
 /// purges with its next snapshot.
+///
+/// Limitation: the log grows without bound while a follower keeps responding but falls further behind.
 fn next_purge(wanted: Option<u64>, asked: Option<u64>, purged: Option<u64>) -> Option<u64> {
     [asked, wanted].into_iter().find(|upto| purged < *upto).flatten()
 }

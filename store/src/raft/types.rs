@@ -70,6 +70,7 @@ openraft::declare_raft_types!(
         R = Answer,
         NodeId = u64,
         Node = NodeAddress,
+        // The standard leader ID allows one leader per term, so term and index identify one entry.
         Term = u64,
         LeaderId = openraft::impls::leader_id_std::LeaderId<u64, u64>,
         AsyncRuntime = super::clock::RaftRuntime,

@@ -4,6 +4,9 @@
 //! Invariants: point-in-time recovery (a torn tail of the write-ahead log is dropped and only unsynced writes can be in
 //! it; it allows recycled log files); all columns of a database are flushed together, so that what one
 //! column's files hold is never ahead of another's after a crash.
+//!
+//! Disabling compression (of level 0 or of the Raft log) or the state database's write-ahead log does not improve
+//! throughput in `make bench`.
 
 use rocksdb::{
     BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, MemtableFactory, Options, ReadOptions,

@@ -135,8 +135,9 @@ impl Looker {
         let mut process = ProcessInfo::own(&self.security);
         if let Some(space) = space.filter(|space| space.is_nearly_full()) {
             let free_mib = space.free_bytes >> 20;
-            let text = format!("the disk holding the data directory has only {free_mib} MiB left: free up space");
-process.add_problems([Warning::new(WarningCode::DiskFull, text)]);
+            let text =
+                format!("the disk holding the data directory has only {free_mib} MiB left: free up space");
+            process.add_problems([Warning::new(WarningCode::DiskFull, text)]);
         }
         if self.node.disk().usual > self.write_allowed {
             let text = format!(
@@ -144,10 +145,10 @@ process.add_problems([Warning::new(WarningCode::DiskFull, text)]);
                  or dedicated disk",
                 self.write_allowed.as_millis()
             );
-process.add_problems([Warning::new(WarningCode::DiskSlow, text)]);
+            process.add_problems([Warning::new(WarningCode::DiskSlow, text)]);
         }
         let failures = history.iter().flat_map(|history| history.problems.clone());
-process.add_problems(failures.map(|text| Warning::new(WarningCode::HistoryFailing, text)));
+        process.add_problems(failures.map(|text| Warning::new(WarningCode::HistoryFailing, text)));
         self.node.set_process(process);
         let certificate_until_unix_secs = self.security.material().map(|own| own.not_after_unix_secs());
         Surroundings { space, certificate_until_unix_secs, history }

@@ -91,9 +91,7 @@ async fn found_blank(node: &RaftNode<Replica>, cluster: &str) -> Result<(), Foun
 fn random_octets<const N: usize>() -> Result<[u8; N], FoundingError> {
     let mut octets = [0; N];
     getrandom::fill(&mut octets).map_err(|error| {
-        FoundingError::Fatal(format!(
-            "cannot get random numbers to bootstrap the cluster: {error}"
-        ))
+        FoundingError::Fatal(format!("cannot get random numbers to bootstrap the cluster: {error}"))
     })?;
     Ok(octets)
 }

@@ -1,4 +1,7 @@
 //! The way of an event: into the log of this process at once, and with the next entry into the machine's journal.
+//!
+//! Events that a leader cannot commit appear only in its own log. This includes events during an upgrade from 0.1,
+//! if the leader changes before all nodes are upgraded.
 
 use super::clock;
 use super::replica::Replica;

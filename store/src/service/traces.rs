@@ -123,7 +123,8 @@ impl Tracing {
             match answer {
                 Some(answer) => Some((Ok(answer), Some(tracing))),
                 None => {
-                    let status = Status::unavailable("this store node is no longer the leader: restart the trace");
+                    let status =
+                        Status::unavailable("this store node is no longer the leader: restart the trace");
                     Some((Err(status), None))
                 }
             }

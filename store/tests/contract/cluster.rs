@@ -188,7 +188,7 @@ async fn a_node_that_cannot_read_the_leaders_state_ends_and_says_so() {
     let stopped = cluster.nodes[&old].node.stopped();
     until("the node ends", || stopped.borrow().is_some()).await;
     let reason = stopped.borrow().clone().unwrap();
-    assert!(reason.contains("format 4") && reason.contains("Install the release"), "{reason}");
+    assert!(reason.contains("format 4") && reason.contains("Install the same release"), "{reason}");
     cluster.stop().await;
 }
 
@@ -212,7 +212,7 @@ async fn a_damaged_node_does_not_vote_and_rejoins_when_told_to() {
     }
     let mut config = cluster.config(&damaged);
     let error = start(config.clone()).await.err().expect("it must not start").to_string();
-    assert!(error.contains("entries/9") && error.contains("does not vote"), "{error}");
+    assert!(error.contains("entries/9") && error.contains("cannot vote"), "{error}");
     config.on_damage = OnDamage::Rejoin;
     let running = start(config).await.unwrap();
     assert_ne!(running.node.raft_id(), old_id);
@@ -237,7 +237,7 @@ async fn a_node_without_its_copy_of_the_state_says_so_and_rejoins_when_told_to()
     std::fs::remove_dir_all(folder.join(state.trim())).unwrap();
     let mut config = cluster.config(&damaged);
     let error = start(config.clone()).await.err().expect("it must not start").to_string();
-    assert!(error.contains("what lies between is lost") && error.contains("--rejoin"), "{error}");
+    assert!(error.contains("the entries in between are lost") && error.contains("--rejoin"), "{error}");
     config.on_damage = OnDamage::Rejoin;
     cluster.launch_as(config).await;
     cluster.nodes[&damaged].until("it votes again", |node| node.now().is_voter()).await;
@@ -280,7 +280,7 @@ async fn a_name_in_use_and_a_wrong_cluster_are_refused_with_the_reason() {
     let stopped = second.node.stopped();
     until("the second `c` is refused", || stopped.borrow().is_some()).await;
     let reason = stopped.borrow().clone().unwrap();
-    assert!(reason.contains("`c` is in use by a live node"), "{reason}");
+    assert!(reason.contains("`c` is in use by a running node"), "{reason}");
     second.stop().await;
 
     let mut wrong = config("c", &members, &cluster.folder.path().join("wrong"));

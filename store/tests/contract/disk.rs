@@ -133,7 +133,7 @@ async fn a_log_that_lost_its_acknowledged_end_is_found_at_the_start() {
     // Without the synced mark, the copy of the state still shows the loss.
     fs::remove_file(data.path().join("tide")).unwrap();
     let what = damage_of(data.path()).await;
-    assert!(what.contains("the copy of the state has applied"), "{what}");
+    assert!(what.contains("the state database has applied"), "{what}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

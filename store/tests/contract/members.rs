@@ -304,7 +304,7 @@ async fn only_who_is_listed_or_a_member_takes_part() {
     assert!(client.vote(vote(asked, "a")).await.is_ok());
     let refused = client.vote(vote(asked, "d")).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    assert!(refused.message().contains("`d` is neither on the list"), "{refused}");
+    assert!(refused.message().contains("`d` is not a member known to"), "{refused}");
     let append =
         v1::RaftAppendRequest { call: Some(call(asked, "d")), heartbeat: true, ..Default::default() };
     let mut answers = client.append(tokio_stream::iter([append])).await.unwrap().into_inner();

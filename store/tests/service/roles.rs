@@ -10,7 +10,7 @@ use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::{Code, Request, Status};
 
-const TABLE: &str = include_str!("../../../docs/operations/roles.md");
+const TABLE: &str = include_str!("../../../docs/guides/certificates.md");
 
 /// The parts of a descriptor set that have the names of the calls.
 #[derive(Message)]
@@ -142,7 +142,11 @@ async fn fo_305_every_call_of_every_service_is_answered_by_role() {
     let (calls, table) = (calls(), table());
     assert!(calls.len() >= 23, "{calls:?}");
     let known: Vec<&String> = table.keys().collect();
-    assert_eq!(calls.keys().collect::<Vec<_>>(), known, "docs/operations/roles.md has a row for each call");
+    assert_eq!(
+        calls.keys().collect::<Vec<_>>(),
+        known,
+        "docs/guides/certificates.md has a row for each call"
+    );
     let cluster = Cluster::start(Some(Authority::new())).await;
     cluster.apply_network(network()).await;
     let leader = cluster.leader().await;

@@ -137,7 +137,7 @@ async fn nodes_that_do_not_belong_are_refused_with_the_reason() {
     config.data_dir = cluster.folder.path().join("second");
     let node = StoreProcess::start(config).await.unwrap();
     let reason = failure(&node).await;
-    assert!(reason.contains(&format!("`{name}` is in use by a live node")), "{reason}");
+    assert!(reason.contains(&format!("`{name}` is in use by a running node")), "{reason}");
     node.shutdown().await;
     cluster.stop().await;
 }

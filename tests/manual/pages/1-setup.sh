@@ -10,14 +10,14 @@ relayed=(--relay --link-address 2001:db8:1::1 --server '[2001:db8:ff::11]:547' -
 
 add_machine first 21
 page README.md first
-run 'leasehold init' 'Both services run'
+run 'leasehold init' 'Both services are running'
 look 'admin status' NORMAL
 crash frontend first
 crash store first
 
 add_machine single 22
 page docs/getting-started.md single
-run '--start' 'Both services run'
+run '--start' 'Both services are running'
 look 'admin status' NORMAL
 lease --interface eth0
 look 'admin leases' ACTIVE
@@ -36,7 +36,7 @@ for host in "${stores[@]}"; do run "ssh root@$host"; done
 wait_until admin status
 run 'network apply' 'version 1'
 wait_until is_well
-look 'status --check' 'nothing needs a person'
+look 'status --check' 'no problems found'
 prelude='' machine=router run 'leasehold load'
 look 'admin leases' ACTIVE
 diff <(block toml 1) <(tail -n +3 "$site/network.toml") >"$WORK/said" || fail "init writes another network than $current_page shows"

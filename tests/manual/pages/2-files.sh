@@ -22,12 +22,12 @@ run 'config schema'
 page docs/guides/migration.md desk
 cp cluster/src/import/kea-dhcp6.conf "$WORK/desk/home"
 echo 00:03:00:01:52:54:00:00:00:07 >"$WORK/desk/home/kea-dhcp6-serverid"
-run 'import kea' 'left out'
+run 'import kea' 'not converted'
 run 'config check' 00:03:00:01:52:54:00:00:00:07
 
 cp cluster/src/import/dhcpd6.conf "$WORK/desk/home"
 echo 'server-duid 00:03:00:01:52:54:00:00:00:08;' >"$WORK/desk/home/dhcpd6.leases"
-run 'import dhcpd' 'left out'
+run 'import dhcpd' 'not converted'
 run 'config check' 00:03:00:01:52:54:00:00:00:08
 
 rm "$WORK/desk/home/kea-dhcp6-serverid"
@@ -35,8 +35,8 @@ cat >"$WORK/desk/home/kea-leases6.csv" <<END
 address,duid,valid_lifetime,expire,subnet_id,pref_lifetime,lease_type,iaid,prefix_len,fqdn_fwd,fqdn_rev,hostname
 2001:db8:1::1,00:03:00:01:07,900,1000,1,300,0,7,128,0,0,
 END
-run '--dry-run' '0 would be taken, 1 over'
-run 'import leases' '0 taken, 1 over'
+run '--dry-run' '0 would be imported, 1 expired'
+run 'import leases' '0 imported, 1 expired'
 run 'export kea' kea-leases6.csv
 
 page docs/guides/reservations.md desk

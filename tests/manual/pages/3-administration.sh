@@ -53,14 +53,14 @@ run 'frontend undrain'
 wait_until is_well
 
 page docs/guides/recovery.md desk
-look 'status --check' 'nothing needs a person'
+look 'status --check' 'no problems found'
 
 page docs/guides/monitoring.md dhcp1
 look /metrics leasehold_frontend_messages_total
 look /livez ok
 look /readyz ok
 machine=desk
-look 'status --check' 'nothing needs a person'
+look 'status --check' 'no problems found'
 look 'admin events' leads
 look 'events --after' NORMAL
 for what in events leases pools; do

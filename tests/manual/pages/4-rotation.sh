@@ -6,11 +6,11 @@ rm -r "$site/authority"
 mkdir -p "$site/authority/issued"
 cp "$WORK"/dhcp3/etc/leasehold/store/{ca,crl}.pem "$site/authority"
 before=$(<"$WORK/dhcp3/etc/leasehold/store/key.pem")
-run 'rotate trust' 'The new authority'
+run 'rotate trust' 'The new CA'
 run distribute
 look 'rotate reissue' 'store/store-3 has a new key'
 run distribute
-look 'rotate finish' 'is trusted now'
+look 'rotate finish' 'now trust only'
 run distribute
 [ "$(<"$WORK/dhcp3/etc/leasehold/store/key.pem")" != "$before" ] || fail "the new key did not reach its node"
 cmp "$site/authority/ca.pem" "$WORK/dhcp3/etc/leasehold/store/ca.pem"

@@ -26,14 +26,14 @@ serve 'leasehold frontend' frontend dhcp2
 wait_until is_well
 
 page docs/guides/recovery.md desk
-run 'backup site.backup' 'is sound'
-run 'backup --check' 'is sound'
+run 'backup site.backup' 'is a valid backup'
+run 'backup --check' 'is a valid backup'
 
 machine=dhcp1
 crash store dhcp2 dhcp3
-machine=desk look '--stale status' 'do not answer'
+machine=desk look '--stale status' 'store nodes are unreachable'
 crash store dhcp1
-look frontend-status 'out of reach'
+look frontend-status 'has been unreachable'
 lease "${relayed[@]}"
 
 # The page restores a backup and an export with the same command. Its comment distinguishes it from --without-waiting.
@@ -46,14 +46,14 @@ wait_until has_incarnation 2
 wait_until prints ACTIVE admin leases
 
 for founding in "3 $restore" '4 --without-waiting'; do
-    wait_until prints "\"incarnation\": ?$((${founding% *} - 1))\b" admin --stale --output json status
+    wait_until prints "\"incarnation\": ?$((${founding%% *} - 1))\b" admin --stale --output json status
     crash store "${stores[@]}"
     rm -f "$WORK/dhcp1/home/state.export"
     run store-export 'log index'
     empty_data_folders
     hand_to_stores "$WORK/dhcp1/home/state.export"
     serve "${founding#* }" store "${stores[@]}"
-    wait_until has_incarnation "${founding% *}"
+    wait_until has_incarnation "${founding%% *}"
 done
 wait_until is_well
 lease "${relayed[@]}"

@@ -225,7 +225,7 @@ impl<'lab> ClientSite<'lab> {
     /// it. Returns what it was given first, and how long that took from its first Solicit on.
     ///
     /// If one of two partners is lost at the moment of a Request, both may answer it, and the client takes the first
-    /// answer (docs/known-gaps.md, "Double answers when a partner is lost").
+    /// answer (docs/reference/limitations.md#service-limits).
     ///
     /// # Errors
     /// When the client does not get it in time, or does not use it.

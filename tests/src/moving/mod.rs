@@ -63,7 +63,7 @@ pub fn move_in<'lab>(lab: &'lab Lab, old: &OldServer<'_>) -> Result<(Deployment<
     leasehold(lab, &import)?;
     let network = Some(fs::read_to_string(lab.folder().join("network.toml"))?);
     let mut cluster = Deployment::start_with(lab, Setup { network, ..Setup::default() })?;
-    // The frontends come and go as docs/moving-from-kea.md says.
+    // The frontends come and go as docs/guides/migration.md says.
     for side in [Side::A, Side::B] {
         cluster.stop_node(Node::Frontend(side))?;
     }

@@ -39,7 +39,10 @@ fn fo_907_a_backup_has_all_that_was_committed_and_known_clients_go_on_after_its_
     cluster.start("fe-a").unwrap();
     cluster.start("fe-b").unwrap();
     until(&mut cluster, "the restored cluster", |cluster| {
-        says(String::from_utf8_lossy(&admin(cluster, &["status", "--check"]).stdout).into(), "founded anew")
+        says(
+            String::from_utf8_lossy(&admin(cluster, &["status", "--check"]).stdout).into(),
+            "on hold after a restore",
+        )
     });
     until(&mut cluster, "service", |cluster| says(ask(cluster, &["status"]).to_string(), "\"NORMAL\""));
     assert_eq!(active(&mut cluster), before);

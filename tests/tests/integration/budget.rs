@@ -79,14 +79,14 @@ fn fo_904_fo_911_with_all_stores_dead_the_budget_falls_by_each_client_served_and
     }
     let (code, said) = frontend_status(&cluster.layout().status_socket("fe-a"), &[]);
     assert_eq!(code, Some(0), "{said}");
-    assert!(said.starts_with("fe-a: The store has been out of reach for "), "{said}");
+    assert!(said.starts_with("fe-a: The store has been unreachable for "), "{said}");
     assert!(said.contains("/56 prefixes") && said.contains("autonomy left"), "{said}");
     println!("{said}");
     for frontend in FRONTENDS {
         let log = std::fs::read_to_string(cluster.layout().log_file(frontend)).unwrap();
         let told = |line: &str| {
             line.contains("WARN")
-                && line.contains("The store has been out of reach")
+                && line.contains("The store has been unreachable")
                 && line.contains("addresses:")
         };
         assert!(log.lines().any(told), "{log}");
@@ -101,7 +101,7 @@ fn fo_904_fo_911_with_all_stores_dead_the_budget_falls_by_each_client_served_and
         .wait_until("word of the return", PATIENCE, |cluster| {
             let said = |frontend: &&str| {
                 let log = std::fs::read_to_string(cluster.layout().log_file(frontend)).unwrap_or_default();
-                log.contains("the store is in reach again")
+                log.contains("the store is reachable again")
             };
             Ok(FRONTENDS.iter().all(said).then_some(()))
         })
@@ -113,7 +113,7 @@ fn fo_904_fo_911_with_all_stores_dead_the_budget_falls_by_each_client_served_and
     assert!(socket.exists());
     let (code, said) = frontend_status(&socket, &["--json"]);
     assert_eq!(code, Some(4), "{said}");
-    assert!(said.contains("no frontend can be reached at"), "{said}");
+    assert!(said.contains("cannot reach the frontend at"), "{said}");
     cluster.start("fe-b").unwrap();
     budgets(&mut cluster, "the restarted frontend's budget", |all| all.iter().all(|b| b.store.in_reach));
     cluster.stop("fe-b", Duration::from_secs(10)).unwrap();

@@ -69,21 +69,21 @@ fn commands_go_to_the_context_and_an_override_asks_first() {
     in_b(4, "admin pools");
     in_b(0, "admin pools --context site-a");
     in_b(0, "admin -c admin.toml pools");
-    has(&run(2, "admin -c admin.toml pools --context site-b"), "name only one");
-    has(&run(2, "context use site-c"), "there are site-a, site-b");
+    has(&run(2, "admin -c admin.toml pools --context site-b"), "specify only one");
+    has(&run(2, "context use site-c"), "available contexts: site-a, site-b");
     has(&run(2, "context add site-a -c admin.toml"), "already");
-    has(&run(2, "context remove ../admin"), "is not usable");
+    has(&run(2, "context remove ../admin"), "invalid context name");
     run(3, "context add site-c -c network.toml");
     assert!(!ends(0, leasehold(home, "context list").env("XDG_CONFIG_HOME", home)).contains("site-a"));
 
     lease(&mut cluster, 3, 7);
     let address = ask(&cluster, &["leases"])[0]["lease"].as_str().unwrap().to_owned();
     let free = format!("admin lease free {address}");
-    has(&run(2, &free), &format!("With context site-a, this ends the lease of {address}"));
+    has(&run(2, &free), &format!("Using context site-a, this command will free {address}"));
     for (answer, code) in [("\n", 1), ("y\n", 0)] {
         assert_eq!(ask(&cluster, &["lease", &address])["state"], "ACTIVE");
         let mut terminal = Terminal::run(&mut leasehold(home, &free), 200, 40);
-        has(&terminal.shows("Have you made sure? [y/N]"), "With context site-a");
+        has(&terminal.shows("Have you made sure? [y/N]"), "Using context site-a, this command will");
         terminal.press(answer);
         assert_eq!(terminal.end().code(), Some(code), "{}", terminal.text());
     }
@@ -120,9 +120,9 @@ fn lists_are_filtered_in_every_form_and_fit_the_terminal() {
     let last = ask(&cluster, &["leases"])[2]["lease"].as_str().unwrap().to_owned();
     has(&run(0, &format!("admin leases --limit 1 --filter lease={last}")), &last);
     let wrong = run(2, "admin pools --filter name=x");
-    assert!(wrong.contains("no field `name`") && wrong.contains(" pool, relationship, "), "{wrong}");
+    assert!(wrong.contains("unknown field `name`") && wrong.contains(" pool, relationship, "), "{wrong}");
     for option in ["--filter name=x", "--watch"] {
-        has(&run(2, &format!("admin frontend drain fe-a {option}")), "leave it out");
+        has(&run(2, &format!("admin frontend drain fe-a {option}")), "remove the option");
     }
     assert_eq!(ask(&cluster, &["frontends"])[0]["draining"], false);
 
@@ -205,7 +205,7 @@ fn top_and_watches_go_on_and_a_command_waits_when_the_leader_dies() {
     // The cells of a frontend's row: name, state, messages, answers, two waits, dirty leases, reserve.
     let is_busy = |text: &str| {
         text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>()).any(|cells| {
-            matches!(cells[..], ["fe-a" | "fe-b", "live", _, answers, wait, _, _, reserve, ..]
+            matches!(cells[..], ["fe-a" | "fe-b", "up", _, answers, wait, _, _, reserve, ..]
                 if answers.parse().is_ok_and(|answers: u32| answers > 0) && wait.starts_with('≤') && reserve != "-")
         })
     };
@@ -231,26 +231,26 @@ fn top_and_watches_go_on_and_a_command_waits_when_the_leader_dies() {
     cluster.kill(&old).unwrap();
     has(&ends(0, &mut leasehold(home, "admin -c admin.toml frontend undrain fe-b")), "was not draining");
     let new = cluster.leader().unwrap();
-    top.expect("the new leader", |text| text.contains(&format!(": {new} leads")) && is_busy(text));
+    top.expect("the new leader", |text| text.contains(&format!(": leader {new} ")) && is_busy(text));
     let screen = watch.shows(&format!("{new} (term"));
-    assert_eq!(screen.matches("Ctrl-C ends it").count(), 1, "{screen}");
+    assert_eq!(screen.matches("Press Ctrl-C to stop").count(), 1, "{screen}");
     until(&mut cluster, "the new leader", |_| says(watched(), &format!("\"leader\":\"{new}\"")));
     for line in watched().split_inclusive('\n').filter(|line| line.ends_with('\n')) {
         assert!(serde_json::from_str::<Value>(line).unwrap()["term"].is_u64());
     }
 
     cluster.kill("fe-a").unwrap();
-    top.expect("the failover", |text| text.contains("fe-a      not heard") && text.contains("INTERRUPTED"));
+    top.expect("the failover", |text| text.contains("fe-a      down") && text.contains("INTERRUPTED"));
     top.resize(70, 15);
     top.expect("a smaller frame", |text| text.contains("closed  (1 of") && text.contains("\nevent "));
     top.resize(120, 40);
-    top.expect("a larger frame", |text| !text.contains("closed  (") && text.contains("; q quits"));
+    top.expect("a larger frame", |text| !text.contains("closed  (") && text.contains("; q to quit"));
     let mut second = Terminal::run(&mut leasehold(home, "top -c admin.toml"), 100, 30);
     second.shows("relationship");
     second.terminate();
     assert!(second.end().success());
     cluster.kill(&new).unwrap();
-    top.shows("These figures are");
+    top.shows("Last updated");
     top.press("q");
     assert!(top.end().success());
     clients.finish_early();

@@ -11,5 +11,5 @@ fn the_demo_ends_with_a_clean_verdict() {
     let said = String::from_utf8_lossy(&out.stdout);
     println!("{said}{}", String::from_utf8_lossy(&out.stderr));
     assert!(out.status.success());
-    assert!(said.contains("verdict: clean"));
+    assert!(said.contains("Result: PASSED"));
 }

@@ -69,7 +69,7 @@ fn fo_913_a_leader_whose_disk_hangs_is_replaced_and_comes_back_as_a_follower() {
     expect_all_committed(&mut cluster, &[&outcome]);
     cluster
         .wait_until("the word that the disk answers", Duration::from_secs(10), |cluster| {
-            Ok(log_of(cluster, &hung).contains("answers again").then_some(()))
+            Ok(log_of(cluster, &hung).contains("disk is responding again").then_some(()))
         })
         .unwrap();
     assert_eq!(cluster.leader().unwrap(), leader, "the one that hung follows");
@@ -134,7 +134,7 @@ fn start_before_the_predecessor_is_gone(hold: impl FnOnce(&LocalCluster) -> Box<
     assert_eq!(cluster.leader().unwrap(), "store-1");
     waiting.join().unwrap();
     let log = log_of(&cluster, "store-1");
-    assert!(log.contains(word) && log.contains("waiting 10 s"), "{log}");
+    assert!(log.contains(word) && log.contains("waiting up to 10 s"), "{log}");
 }
 
 #[test]
@@ -153,6 +153,6 @@ fn fo_913_a_node_waits_for_the_data_folder_of_its_predecessor() {
             let folder = DataFolder::open(&cluster.layout().data_folder("store-1")).unwrap();
             Box::new(LogDb::open(&folder.log(), &DiskLimits::default()).unwrap())
         },
-        "has the data folder open",
+        "data directory is in use by another process",
     );
 }

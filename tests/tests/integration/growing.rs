@@ -70,11 +70,11 @@ fn lost_nodes_are_replaced_under_the_same_or_another_name_and_a_node_moves() {
 
         let address = site.start_new("store-4", &["store-2"]);
         let replace = ["nodes", "replace", "store-3", &address, "--with", "store-4"];
-        site.expect_refusal(&replace, 5, "store-3 answers");
+        site.expect_refusal(&replace, 5, "cannot replace store-3 while it is running");
         site.write_profile(&["store-1", "store-2"]);
         site.kill("store-3");
         let with_voter = ["nodes", "replace", "store-3", &site.address("store-2"), "--with", "store-2"];
-        site.expect_refusal(&with_voter, 5, "store-2 votes already");
+        site.expect_refusal(&with_voter, 5, "store-2 is already a voter");
         assert_eq!(site.ask(&replace)["changed"], true);
         assert_eq!(site.ask(&replace)["changed"], false);
         site.expect_event("store-3", "replaced by store-4");
@@ -101,14 +101,14 @@ fn lost_nodes_are_replaced_under_the_same_or_another_name_and_a_node_moves() {
 fn what_would_lose_the_majority_or_data_is_refused_and_leaves_nothing_half_done() {
     let mut site = Site::single();
     site.expect_refusal(&["nodes", "remove", "store-1"], 5, "store-1 is the only voter");
-    site.expect_refusal(&["nodes", "remove", "store-9"], 1, "there is no store node `store-9`");
+    site.expect_refusal(&["nodes", "remove", "store-9"], 1, "unknown store node `store-9`");
     site.expect_refusal(&["nodes", "add", "Store 2", &site.address("store-1")], 5, "node name");
     let alone = site.write_store("alone", &[]);
     site.start("alone", &[]);
     let second = site.start_new("store-2", &["store-1"]);
     let silent = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).unwrap();
     for wrong in [&silent.local_addr().unwrap().to_string(), &site.address("store-1")] {
-        site.expect_refusal(&["nodes", "add", "store-2", wrong], 5, "store-1 does not reach store-2");
+        site.expect_refusal(&["nodes", "add", "store-2", wrong], 5, "store-1 cannot reach store-2");
     }
     site.wait_said("alone", "the cluster is founded");
     site.expect_refusal(&["nodes", "add", "alone", &alone], 5, "belongs to another cluster");
@@ -119,13 +119,13 @@ fn what_would_lose_the_majority_or_data_is_refused_and_leaves_nothing_half_done(
     fs::write(site.path("alone.data/log/CURRENT"), "damaged").unwrap();
     site.start("alone", &["--rejoin"]);
     assert_eq!(site.wait_ended("alone"), Some(1));
-    site.wait_said("alone", "--rejoin has changed nothing");
+    site.wait_said("alone", "--rejoin made no changes");
     assert!(!site.path("alone.data/damaged-1").exists());
 
     let learn = ["nodes", "add", "store-2", &second, "--learner"];
     assert_eq!(site.ask(&learn)["changed"], true);
     assert_eq!(site.ask(&learn)["changed"], false);
-    site.wait_said("store-2", "is a learner until");
+    site.wait_said("store-2", "remains a learner until");
     site.expect_members(&["store-1", "store-2?"]);
     site.expect_refusal(&["nodes", "remove", "store-1"], 5, "store-1 is the only voter");
     site.expect_refusal(&["nodes", "lead", "store-2"], 5, "is a learner");
@@ -136,9 +136,9 @@ fn what_would_lose_the_majority_or_data_is_refused_and_leaves_nothing_half_done(
     site.ask(&["nodes", "add", "store-3", &third]);
     site.ask(&["nodes", "lead", "store-3"]);
     let asked = site.decline(&["nodes", "remove", "store-3"]);
-    assert!(asked.contains("store-3 will hand the leadership over") && asked.contains("[y/N]"), "{asked}");
+    assert!(asked.contains("store-3 will transfer leadership") && asked.contains("[y/N]"), "{asked}");
     site.kill("store-2");
-    site.expect_refusal(&["nodes", "remove", "store-1"], 5, "would lose its majority");
+    site.expect_refusal(&["nodes", "remove", "store-1"], 5, "would lose quorum");
     assert_eq!(site.ask(&["nodes", "remove", "store-2"])["changed"], true);
     assert_eq!(site.ask(&["nodes", "remove", "store-2"])["changed"], false);
     for _ in ["it learns of it", "it remembers"] {
@@ -147,7 +147,7 @@ fn what_would_lose_the_majority_or_data_is_refused_and_leaves_nothing_half_done(
         site.wait_said("store-2", REMOVED);
     }
     site.start("store-2", &["--rejoin"]);
-    site.wait_said("store-2", "was removed from the store, and waits for `leasehold admin nodes add");
+    site.wait_said("store-2", "was removed from the store; to add it, run `leasehold admin nodes add");
     site.expect_members(&["store-1", "store-3"]);
     site.ask(&["nodes", "add", "store-2", &second]);
     site.expect_members(&["store-1", "store-2", "store-3"]);
@@ -164,7 +164,7 @@ fn a_frontend_is_added_and_the_first_one_retired() {
         site.expect_refusal(
             &["frontend", "add", "fe-c", "--relationship", "main"],
             5,
-            "two frontends already",
+            "already has two frontends",
         );
         site.expect_refusal(&retire, 5, "link lan would have no server");
         assert_eq!(site.read(&["frontends"])[0]["draining"], false);

@@ -93,18 +93,18 @@ fn sec_08_an_answer_says_what_it_cannot_vouch_for() {
         String::from_utf8_lossy(&admin(cluster, words).stderr).into_owned()
     };
     says(told(&cluster, &["history", "2001:db8::/32"]), "the first address of the prefix").unwrap();
-    says(told(&cluster, &["history", &address]), "begins at 20").unwrap();
+    says(told(&cluster, &["history", &address]), "starts at 20").unwrap();
 
     let mut misspelt = Command::new(binary());
     let misspelt = misspelt.env("TZ", "Europe/Berln").args(["admin", "history", "--at", "2026-03-01"]);
-    says(String::from_utf8(misspelt.output().unwrap().stderr).unwrap(), "no time zone").unwrap();
+    says(String::from_utf8(misspelt.output().unwrap().stderr).unwrap(), "unknown time zone").unwrap();
 
     cluster.kill("store-2").unwrap();
     cluster.kill("store-3").unwrap();
     // A shorter time without a majority is no outage.
     std::thread::sleep(std::time::Duration::from_secs(6));
     let stale = told(&cluster, &["--stale", "history", &address, "--at", "now"]);
-    says(stale, "store-1 has no history from").unwrap();
+    says(stale, "store-1 has no lease history from").unwrap();
     // The whole gap is told, since the lease may have ended in it.
     let [always, now] = [&[][..], &["--at", "now"]].map(|when| {
         ask(&cluster, &[&["--stale", "history", &address], when].concat())["missing"][0]["from"].clone()
@@ -114,6 +114,6 @@ fn sec_08_an_answer_says_what_it_cannot_vouch_for() {
     cluster.kill("store-1").unwrap();
     cluster.start_all().unwrap();
     until(&mut cluster, "a warning of the outage", |cluster| {
-        says(told(cluster, &["history", &address]), "the store was out of service from")
+        says(told(cluster, &["history", &address]), "the store was unavailable from")
     });
 }

@@ -10,8 +10,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-use crate::released::released_files;
 use crate::reference::{expect_current, metrics};
+use crate::released::released_files;
 use crate::site::{PATIENCE, STORES, add, add_metrics, admin, ask, get, lease, says, until};
 
 fn shows(cluster: &mut LocalCluster, address: SocketAddr, sample: &str) {

@@ -127,7 +127,7 @@ fn r6_fo_914_a_second_frontend_with_the_same_id_supersedes_the_first_until_it_st
         let first = std::fs::read_to_string(&first_log).unwrap_or_default();
         let second = std::fs::read_to_string(&log).unwrap_or_default();
         let both = first.contains("another process has taken the name fe-a")
-            && second.contains("an earlier process of this frontend did not stop cleanly");
+            && second.contains("a previous process of this frontend did not stop cleanly");
         Ok(both.then_some(()))
     });
     kill(Pid::from_raw(child.id().try_into().unwrap()), Signal::SIGTERM).unwrap();
@@ -137,7 +137,7 @@ fn r6_fo_914_a_second_frontend_with_the_same_id_supersedes_the_first_until_it_st
     cluster
         .wait_until("word of its return", Duration::from_secs(30), |_| {
             let first = std::fs::read_to_string(&first_log).unwrap_or_default();
-            Ok(first.contains("no other process serves under the name fe-a any more").then_some(()))
+            Ok(first.contains("the other process named fe-a has stopped serving").then_some(()))
         })
         .unwrap();
     cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();

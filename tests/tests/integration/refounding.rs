@@ -1,4 +1,4 @@
-//! A store whose disks are lost is founded anew from an export, as docs/operations/lost-quorum.md says.
+//! A store whose disks are lost is founded anew from an export, as docs/guides/recovery.md says.
 
 use std::fs::{self, File};
 use std::path::Path;

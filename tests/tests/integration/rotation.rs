@@ -91,7 +91,7 @@ fn fo_303_a_serving_cluster_is_rotated_and_no_step_shuts_a_node_out() {
         says(
             said,
             &format!(
-                "exit status: 7: Nothing was changed, since this step would shut somebody out:\n  {words}"
+                "exit status: 7: Nothing was changed because this step would lock out a node or user:\n  {words}"
             ),
         )
     };
@@ -106,9 +106,7 @@ fn fo_303_a_serving_cluster_is_rotated_and_no_step_shuts_a_node_out() {
     fs::copy(certs.join("ca.pem"), site.join("old-and-new.pem")).unwrap();
     // An authority without its revocation list is not trusted.
     copy("far", &["ca.pem"]);
-    until(&mut cluster, "a refusal", |_| {
-        refused("reissue", "frontend fe-b does not trust the new authority")
-    });
+    until(&mut cluster, "a refusal", |_| refused("reissue", "frontend fe-b does not trust the new CA"));
     copy("far", &trust);
     until(&mut cluster, "new certificates", |_| rotate("reissue"));
     repeat("reissue");
@@ -122,13 +120,13 @@ fn fo_303_a_serving_cluster_is_rotated_and_no_step_shuts_a_node_out() {
     }
 
     until(&mut cluster, "a refusal", |_| {
-        refused("finish", "frontend fe-b still uses a certificate of the old")
+        refused("finish", "frontend fe-b still uses a certificate from the old")
     });
     copy("far", &of_fe_b);
     until(&mut cluster, "the end", |_| rotate("finish"));
     repeat("finish");
     copy("far", &trust);
-    says(ask_as("kept", "bob").unwrap_err(), "an authority that it does not know").unwrap();
+    says(ask_as("kept", "bob").unwrap_err(), "does not trust the CA").unwrap();
     says(ask_as("certs", "anna").unwrap_err(), "revoked").unwrap();
     ask_as("certs", "bob").unwrap();
     assert!(verify(&certs, "../kept/viewer-bob.pem").is_err());
@@ -168,7 +166,7 @@ fn all_folders_that_init_writes_are_rotated() {
             .map(|key| hand_over(site.path().join(key)));
         let (rights_before, old) =
             (rights.each_ref().map(|read| read()), load("admin").authority().unwrap().to_owned());
-        says(leasehold("certs rotate trust --dir admin").unwrap_err(), "no certificate authority").unwrap();
+        says(leasehold("certs rotate trust --dir admin").unwrap_err(), "no CA found").unwrap();
         for (step, trusted, is_old) in
             [("trust", 2, true), ("reissue --force", 2, false), ("finish --force", 1, false)]
         {

@@ -271,12 +271,12 @@ fn on_demand_nodes_of_the_first_release_get_no_entry_of_a_later_format() {
     let history = ["network", "history"];
     let refused = admin(&binary(), &profile, &history);
     let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(said.contains("it runs an older release, which cannot do this"), "{said}");
+    assert!(said.contains("runs an older release that does not support this request"), "{said}");
     let longer = folder.path().join("longer.toml");
     std::fs::write(&longer, NETWORK.replace("valid_lifetime = \"1h\"", "valid_lifetime = \"2h\"")).unwrap();
     let tried = admin(&binary(), &profile, &["network", "apply", "--dry-run", longer.to_str().unwrap()]);
     let said = String::from_utf8_lossy(&tried.stderr);
-    assert!(tried.status.success() && said.contains("leader runs the first release"), "{said}");
+    assert!(tried.status.success() && said.contains("leader runs release 0.1.0"), "{said}");
     for name in STORES {
         exchange(&mut cluster, name, &binary());
     }

@@ -1,4 +1,4 @@
-//! `leasehold admin hosts`: the hosts that the store keeps beside the network file (docs/hosts.md).
+//! `leasehold admin hosts`: the hosts that the store keeps beside the network file (docs/guides/reservations.md).
 //!
 //! Has the arguments. The store judges each host; here only its notation is checked.
 

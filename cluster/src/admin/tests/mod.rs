@@ -103,7 +103,7 @@ fn a_client_and_a_lease_are_named_as_programs_show_them() {
     let confirmed = parse(&[&free[..], &["--i-made-sure"]].concat());
     assert!(matches!(confirmed, Ok(Action::Lease { action: Some(LeaseAction::Free { .. }), .. })));
     let wrong = parse(&["--store", "store-1", "status"]).unwrap_err().to_string();
-    assert!(wrong.contains("write HOST:PORT"), "{wrong}");
+    assert!(wrong.contains("expected HOST:PORT"), "{wrong}");
 }
 
 #[tokio::test]
@@ -266,7 +266,9 @@ async fn a_backup_that_is_not_whole_replaces_nothing_and_leaves_nothing() {
     let store = serve(Node::default()).await.to_string();
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("backup");
-    for (before, words) in [("LHSTORE\nof yesterday", "checksum mismatch"), ("[admin]", "is not a readable backup")] {
+    for (before, words) in
+        [("LHSTORE\nof yesterday", "checksum mismatch"), ("[admin]", "is not a readable backup")]
+    {
         std::fs::write(&file, before).unwrap();
         let said = admin(&["--store", &store, "backup", file.to_str().unwrap()]).await.unwrap_err().message;
         assert!(said.contains(words), "{said}");

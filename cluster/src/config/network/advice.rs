@@ -115,8 +115,12 @@ pub(super) fn classes_without_tests(network: &Network, places: &[Places], proble
     for (class, place) in network.classes.iter().zip(places) {
         if !class.has_test() && !named.contains(&class.name) {
             let (at, path) = place.of_field("name");
-            problems.warn(at, path, "the class has no test, so it matches only host reservations that list it in `classes`; to \
-                 match other clients, add a test such as `vendor_class`");
+            problems.warn(
+                at,
+                path,
+                "the class has no test, so it matches only host reservations that list it in `classes`; to \
+                 match other clients, add a test such as `vendor_class`",
+            );
         }
     }
 }
@@ -141,9 +145,7 @@ pub(super) fn lengths(network: &Network, places: &[Places], problems: &Problems<
     for (pool, place) in network.pools.iter().zip(places).filter(|(pool, _)| pool.kind == IaKind::Pd) {
         let length = pool.geometry.length_bits();
         let message = if pool.geometry.last_slot() == 0 {
-            format!(
-                "equals the length of the pool's prefix, so a single client gets the whole /{length}"
-            )
+            format!("equals the length of the pool's prefix, so a single client gets the whole /{length}")
         } else if length > 64 {
             format!("a /{length} is too small for address autoconfiguration (SLAAC), which requires a /64")
         } else {

@@ -63,7 +63,11 @@ impl NetworkReader {
         let has_test = table.has("architecture") || TESTS.iter().any(|test| table.has(test.key));
         for key in TESTS.iter().map(|test| test.key).chain(["architecture"]) {
             if table.is_empty_list(key) {
-                table.problem(table.place(key), key, "an empty list matches no client; add a value or omit the key");
+                table.problem(
+                    table.place(key),
+                    key,
+                    "an empty list matches no client; add a value or omit the key",
+                );
             }
         }
         let mut class = v1::Class { name, tests: read_tests(&mut table), ..v1::Class::default() };

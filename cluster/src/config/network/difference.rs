@@ -193,7 +193,11 @@ fn change(old: Option<&Value>, new: Option<&Value>) -> String {
     let added = new.iter().filter(|item| !before.contains(item)).map(|item| format!("{item} added"));
     let gone = old.iter().filter(|item| !after.contains(item)).map(|item| format!("{item} removed"));
     let parts: Vec<String> = added.chain(gone).collect();
-    if parts.is_empty() { format!(": changed to {}", new.join(", ")) } else { format!(": {}", parts.join(", ")) }
+    if parts.is_empty() {
+        format!(": changed to {}", new.join(", "))
+    } else {
+        format!(": {}", parts.join(", "))
+    }
 }
 
 /// A value for people: texts without quotes, all else as in a file.

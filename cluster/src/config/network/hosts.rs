@@ -36,9 +36,7 @@ pub(super) fn parse_fixed_address(text: &str) -> Result<v1::Prefix, String> {
 /// Reads one of a host's `prefixes`.
 pub(super) fn parse_fixed_prefix(text: &str) -> Result<v1::Prefix, String> {
     match parse_prefix(text)? {
-        prefix if prefix.is_address() => {
-            Err(format!("`{text}` is a single address; move it to `addresses`"))
-        }
+        prefix if prefix.is_address() => Err(format!("`{text}` is a single address; move it to `addresses`")),
         prefix => Ok(prefix.into()),
     }
 }
@@ -46,8 +44,10 @@ pub(super) fn parse_fixed_prefix(text: &str) -> Result<v1::Prefix, String> {
 impl NetworkReader {
     pub(super) fn read_host(&mut self, mut table: Table<'_>) {
         let mut places = Places::of(&table);
-        let mut host =
-            v1::Host { name: self.name(&mut table, "name", "specify a name for the host reservation"), ..Default::default() };
+        let mut host = v1::Host {
+            name: self.name(&mut table, "name", "specify a name for the host reservation"),
+            ..Default::default()
+        };
         host.link = table.string("link").map(|link| link.value).unwrap_or_default();
         for test in TESTS {
             if let Some(octets) = known_by(&mut host, test.key)

@@ -25,7 +25,8 @@ pub(super) fn colons(octets: &[u8]) -> String {
 
 /// Reads `52:54:00:12:34:56`, or `TYPE/…` if it is not Ethernet. Returns the type in 2 octets, then the address.
 pub(super) fn parse_link_layer(text: &str) -> Result<Vec<u8>, String> {
-    let fail = || format!("`{text}` is not a link-layer address; use the form 52:54:00:12:34:56 or TYPE/ADDRESS");
+    let fail =
+        || format!("`{text}` is not a link-layer address; use the form 52:54:00:12:34:56 or TYPE/ADDRESS");
     let (hardware, address) = match text.split_once('/') {
         Some((hardware, address)) => (parse_digits::<u16>(hardware).ok_or_else(fail)?, address),
         None => (ETHERNET, text),
@@ -46,7 +47,11 @@ pub(super) fn link_layer_text(octets: &[u8]) -> String {
 
 /// Reads `ENTERPRISE:ITEM`. The item is text, or hexadecimal after `0x`. Returns the number in 4 octets, then the item.
 pub(super) fn parse_enterprise(text: &str) -> Result<Vec<u8>, String> {
-    let fail = || format!("`{text}` does not start with an enterprise number; use the form NUMBER:TEXT or NUMBER:0x0102");
+    let fail = || {
+        format!(
+            "`{text}` does not start with an enterprise number; use the form NUMBER:TEXT or NUMBER:0x0102"
+        )
+    };
     let (number, item) = text.split_once(':').ok_or_else(fail)?;
     let mut octets = parse_digits::<u32>(number).ok_or_else(fail)?.to_be_bytes().to_vec();
     octets.extend(parse_hex_or_text(item)?);
@@ -67,7 +72,9 @@ pub(super) fn server_duid(table: &mut Table<'_>) -> Vec<u8> {
     if !table.is_table("server_duid") {
         let parsed = table.parsed("server_duid", |text| match text {
             "uuid" => Ok(Vec::new()),
-            text => parse_duid(text).map_err(|error| format!("{error} (\"uuid\" or a table is also accepted)")),
+            text => {
+                parse_duid(text).map_err(|error| format!("{error} (\"uuid\" or a table is also accepted)"))
+            }
         });
         return parsed.map(|duid| duid.value).unwrap_or_default();
     }
@@ -89,7 +96,11 @@ fn duid_of(kind: u16, parts: &mut Table<'_>) -> Option<Vec<u8>> {
     match kind {
         1 | 3 => {
             let address = parts
-                .required("link_layer", "specify the link-layer address, such as 52:54:00:12:34:56", parse_link_layer)?
+                .required(
+                    "link_layer",
+                    "specify the link-layer address, such as 52:54:00:12:34:56",
+                    parse_link_layer,
+                )?
                 .value;
             octets.extend(&address[..2]);
             if kind == 1 {

@@ -65,7 +65,9 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
             value.trailing_zeros().into()
         }
         Notation::Limit => table.number_or(key, "unlimited", 1, u64::from(u32::MAX) - 1)?.value.unwrap_or(0),
-        Notation::Part => table.thousandths(key, "a fraction of the preferred lifetime, such as 0.5", 1)?.value.into(),
+        Notation::Part => {
+            table.thousandths(key, "a fraction of the preferred lifetime, such as 0.5", 1)?.value.into()
+        }
         Notation::Share(of) => table.thousandths(key, &format!("a fraction of {of}"), 0)?.value.into(),
         Notation::Word(words) => {
             let parse = |text: &str| {
@@ -105,7 +107,8 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
                 if text == "unlimited" {
                     return Ok(u64::MAX);
                 }
-                let span = positive(text).map_err(|error| format!("{error} (\"unlimited\" is also accepted)"))?;
+                let span =
+                    positive(text).map_err(|error| format!("{error} (\"unlimited\" is also accepted)"))?;
                 let fail = |_| format!("duration `{text}` is too long; use \"unlimited\"");
                 u64::try_from(span.as_millis()).map_err(fail)
             };

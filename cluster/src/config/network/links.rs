@@ -44,7 +44,10 @@ impl NetworkReader {
 fn selector(mut table: Table<'_>) -> Option<v1::LinkSelector> {
     let mut selector = v1::LinkSelector::default();
     if !TESTS.iter().any(|test| said(&mut selector, test.field).is_some() && table.has(test.key)) {
-        table.missing("relay", "specify at least one of relay, relay_id, interface_id, remote_id and subscriber_id");
+        table.missing(
+            "relay",
+            "specify at least one of relay, relay_id, interface_id, remote_id and subscriber_id",
+        );
     }
     for test in TESTS {
         if let Some(octets) = said(&mut selector, test.field) {

@@ -2,7 +2,7 @@
 //! and back.
 //!
 //! `leasehold_proto::network` has the rules and the defaults. When a rule is broken, this module finds the line of the
-//! file to blame. References in the file are by name. `docs/network-file.md` explains every key.
+//! file to blame. References in the file are by name. `docs/reference/network-file.md` explains every key.
 
 mod advice;
 mod clients;

@@ -21,9 +21,8 @@ impl NetworkReader {
                 table.missing("code", "specify the option code");
             }
             let code = table.number("code", 0, u16::MAX.into());
-            let ty = table.required("type", "specify the data type, such as \"string\"", |text| {
-                Ok(text.to_owned())
-            });
+            let ty = table
+                .required("type", "specify the data type, such as \"string\"", |text| Ok(text.to_owned()));
             let enterprise = table.number("enterprise", 0, u32::MAX.into()).map(|n| narrow(n.value));
             table.done();
             self.definitions.push(places);
@@ -66,7 +65,8 @@ impl NetworkReader {
         for force in forced.iter().filter(|_| whole) {
             if !names.iter().any(|name| is_named(name, &force.value)) {
                 let meant = did_you_mean(&force.value, names.iter().map(String::as_str));
-                let message = format!("cannot force `{}` because it is not set in this table{meant}", force.value);
+                let message =
+                    format!("cannot force `{}` because it is not set in this table{meant}", force.value);
                 table.problem(force.at, "force", message);
             }
         }

@@ -39,15 +39,21 @@ impl NetworkReader {
         let length = table.number("delegated_length", 1, 128).map(|n| narrow(n.value));
         let at = addresses.as_ref().or(prefixes.as_ref()).map_or(table.at, |bounds| bounds.at);
         match (has_addresses, has_prefixes) {
-            (true, true) => {
-                table.problem(at, "prefixes", "conflicts with `addresses`; use separate pools for addresses and prefixes")
-            }
+            (true, true) => table.problem(
+                at,
+                "prefixes",
+                "conflicts with `addresses`; use separate pools for addresses and prefixes",
+            ),
             (false, false) => table.missing(
                 "addresses",
                 "set `addresses` to \"PREFIX\" or \"FIRST-LAST\", or set `prefixes` and `delegated_length`",
             ),
             (true, false) if has_length => {
-                table.problem(length_at, "delegated_length", "applies only to pools with `prefixes`; remove it");
+                table.problem(
+                    length_at,
+                    "delegated_length",
+                    "applies only to pools with `prefixes`; remove it",
+                );
             }
             (false, true) if !has_length => {
                 table.missing("delegated_length", "specify the length of the delegated prefixes, such as 56");

@@ -1,7 +1,7 @@
 //! The JSON schema of the network file, for editors.
 //!
 //! The reader itself says which keys there are and what they hold: it reads a specimen with every table, and notes each
-//! key that it knows. What the keys mean is taken from the tables of docs/network-file.md. So there is no other list of
+//! key that it knows. What the keys mean is taken from the tables of docs/reference/network-file.md. So there is no other list of
 //! keys to keep. Values that are texts of a certain form, such as prefixes, are checked by `config check` alone.
 
 use std::collections::BTreeMap;
@@ -41,7 +41,7 @@ relationship = [
 auto = {}
 "#;
 
-const DOCUMENT: &str = include_str!("../../../../docs/network-file.md");
+const DOCUMENT: &str = include_str!("../../../../docs/reference/network-file.md");
 
 /// The headings under which the document explains the keys of a table.
 const HEADINGS: [(&str, &str); 20] = [

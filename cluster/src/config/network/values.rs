@@ -60,8 +60,9 @@ pub(super) fn parse_ipv6(text: &str) -> Result<u128, String> {
 
 /// Reads `ADDRESS/LENGTH`.
 pub(super) fn parse_prefix(text: &str) -> Result<Prefix, String> {
-    let (address, _) =
-        text.split_once('/').ok_or_else(|| format!("`{text}` has no prefix length; use the form ADDRESS/LENGTH"))?;
+    let (address, _) = text
+        .split_once('/')
+        .ok_or_else(|| format!("`{text}` has no prefix length; use the form ADDRESS/LENGTH"))?;
     text.parse::<Prefix>().map_err(|error| {
         let host_bits = address.parse::<Ipv6Addr>().is_ok() && error.contains("bits set past");
         if host_bits { format!("{error}; set those bits to zero") } else { error }

@@ -13,9 +13,11 @@ use super::super::{AnyConfig, ConfigErrors};
 use super::NETWORK;
 
 const GUIDES: &str = concat!(
+    include_str!("../../../../docs/guides/administration.md"),
+    include_str!("../../../../docs/guides/certificates.md"),
     include_str!("../../../../README.md"),
-    include_str!("../../../../docs/setup.md"),
-    include_str!("../../../../docs/node-files.md")
+    include_str!("../../../../docs/getting-started.md"),
+    include_str!("../../../../docs/reference/node-files.md")
 );
 /// Enough to change each line of each file many times. Takes some seconds.
 const ROUNDS: usize = 20_000;
@@ -149,7 +151,7 @@ fn mutate(rng: &mut SmallRng, text: &mut String, others: &[String]) {
 #[test]
 fn sec_06_broken_files_are_refused_with_lines_and_never_bring_the_reader_down() {
     let mut originals = examples();
-    assert!(originals.len() >= 5, "{} examples in README.md and docs/setup.md", originals.len());
+    assert!(originals.len() >= 5, "{} examples in README.md and docs/getting-started.md", originals.len());
     originals.push(NETWORK.to_owned());
     originals.push(include_str!("../network/tests/everything.toml").to_owned());
     for original in &originals {

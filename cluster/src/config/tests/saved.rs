@@ -54,7 +54,8 @@ fn files_mean_the_same_however_they_were_saved() {
 #[test]
 fn what_cannot_be_read_names_its_cause() {
     let network = |from: &str, to: &str| NETWORK.replacen(from, to, 1).into_bytes();
-    let code_page = "invalid UTF-8: byte 0xfc in column 11 (`ü` if the encoding is Windows-1252); save the file as UTF-8";
+    let code_page =
+        "invalid UTF-8: byte 0xfc in column 11 (`ü` if the encoding is Windows-1252); save the file as UTF-8";
     let in_value =
         [b"[admin]\nstore = [\"b\xfcro:7001\"]\n" as &[u8], b"[tls]\nca=\"a\"\ncert=\"b\"\nkey=\"c\"\n"]
             .concat();

@@ -94,11 +94,15 @@ fn duids_lengths_and_servers_that_can_be_of_no_use_are_told() {
     assert_eq!(told("lan", "lan"), "");
     assert!(told("12:34:56", "12:34").contains("host[1].duid: `00:03:00:01:52:54:00:12:34` is 9 bytes long"));
     assert!(
-        told("length = 56", "length = 40").contains("pool[2].delegated_length: equals the length of the pool")
+        told("length = 56", "length = 40")
+            .contains("pool[2].delegated_length: equals the length of the pool")
     );
     assert!(told("length = 56", "length = 72").contains("pool[2].delegated_length: a /72 is too small"));
     let dns = "[options]\ndns_servers = [\"2001:db8::53\", \"::1\"]\n[[host]]";
-    assert!(told("[[host]]", dns).contains("options.dns_servers: contains ::1, which clients cannot use as a server address"));
+    assert!(
+        told("[[host]]", dns)
+            .contains("options.dns_servers: contains ::1, which clients cannot use as a server address")
+    );
 }
 
 #[test]
@@ -114,9 +118,7 @@ fn sec_05_a_frontend_is_told_where_clients_can_play_relay_and_who_can_pass_as_ot
     let told: Vec<&str> = told.lines().collect();
     let [open, relays] = told[..] else { panic!("{told:?}") };
     assert!(
-        open.starts_with(
-            "file.toml:1: warning: insecure_loopback: any user of this machine can impersonate"
-        ),
+        open.starts_with("file.toml:1: warning: insecure_loopback: any user of this machine can impersonate"),
         "{open}"
     );
     assert!(
@@ -204,7 +206,12 @@ file.toml:16: warning: tls.crl: crl.pem does not exist on this machine"
     assert!(without.starts_with("file.toml:15: warning: tls.crl: not set, "), "{without}");
     let others = warnings(folder.path(), &store(3, &tls.replace("store-s1", "store-s2")));
     let lines: Vec<&str> = others.lines().collect();
-    assert!(lines[0].contains("was issued to leasehold://home/store/s2, but this file configures leasehold://home/store/s1"), "{others}");
+    assert!(
+        lines[0].contains(
+            "was issued to leasehold://home/store/s2, but this file configures leasehold://home/store/s1"
+        ),
+        "{others}"
+    );
     // A moment later it is two days.
     assert!(lines[1].contains("tls.cert: expires in ") && lines[1].contains(" days; renew it"), "{others}");
     let mixed = warnings(folder.path(), &store(3, &tls.replace("s1.key", "s2.key")));
@@ -236,7 +243,10 @@ fn a_link_that_nobody_serves_is_told() {
     let one = "[[relationship]]\nname = \"r1\"\nprimary = \"fe-a\"\npools = [\"a\", \"p\"]\n";
     let told = warnings(folder.path(), &network(&format!("{one}[[link]]\nname = \"guests\"\n")));
     let told = told.lines().nth(1).unwrap_or_default();
-    assert!(told.contains("link[2].name: `guests` has no [[pool]], so its clients get no response"), "{told}");
+    assert!(
+        told.contains("link[2].name: `guests` has no [[pool]], so its clients get no response"),
+        "{told}"
+    );
 }
 
 /// `network show` prints the size of the ranges, and who edits that keeps it.

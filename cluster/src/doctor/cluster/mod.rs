@@ -37,7 +37,9 @@ pub(super) async fn examine(access: &StoreAccess, report: &mut Report) -> Result
         report.add("cluster", check, judge(&survey, check));
     }
     match survey.silent.first() {
-        Some(silent) if survey.answers.is_empty() => Err(Failure::new(silent.kind, "no store node is reachable")),
+        Some(silent) if survey.answers.is_empty() => {
+            Err(Failure::new(silent.kind, "no store node is reachable"))
+        }
         _ => Ok(()),
     }
 }

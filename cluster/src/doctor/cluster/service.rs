@@ -8,7 +8,8 @@ use leasehold_proto::v1;
 use crate::admin::board::in_use;
 use crate::doctor::report::{Verdict, finding};
 
-pub(super) const ENLARGE: &str = "enlarge the pool or add another to its link, then run `leasehold admin network apply FILE`";
+pub(super) const ENLARGE: &str =
+    "enlarge the pool or add another to its link, then run `leasehold admin network apply FILE`";
 
 pub(super) fn frontends(status: &v1::StatusAnswer, sessions: &[v1::FrontendInfo]) -> Vec<Verdict> {
     if status.network_version == 0 {
@@ -64,8 +65,9 @@ pub(super) fn pools(answer: &v1::ListPoolsAnswer, warnings: &[v1::Warning]) -> V
     let mut verdicts = vec![Verdict::Well("all pools are at least 10% free".to_owned())];
     for pool in answer.pools.iter().filter(|pool| !pool.retired && !pool.renew_only) {
         let (taken, slots) = (in_use(pool), count(&pool.slots));
-        let is_told =
-            warnings.iter().any(|warning| warning.code() == v1::WarningCode::PoolFull && warning.subject == pool.name);
+        let is_told = warnings
+            .iter()
+            .any(|warning| warning.code() == v1::WarningCode::PoolFull && warning.subject == pool.name);
         if slots.saturating_sub(taken).saturating_mul(10) < slots && !is_told {
             let problem = format!(
                 "pool {} is over 90% full: {taken} of {slots} are leased or waiting to be freed",
@@ -103,7 +105,10 @@ pub(super) fn ranges(answer: &v1::ListPoolsAnswer, sessions: &[v1::FrontendInfo]
             _ if closed.saturating_mul(10) < slots => continue,
             last => format!("for up to {}", span_words(last.saturating_sub(answer.cluster_time_ms))),
         };
-        let problem = format!("{closed} of {slots} addresses or prefixes in pool {} are closed after a crash, {until}", pool.name);
+        let problem = format!(
+            "{closed} of {slots} addresses or prefixes in pool {} are closed after a crash, {until}",
+            pool.name
+        );
         verdicts.push(finding(problem, &remedy));
     }
     verdicts

@@ -44,10 +44,7 @@ pub(super) fn reach(survey: &Survey) -> Vec<Verdict> {
 
 fn unanswered(survey: &Survey, Silent { address, why, remedy, kind }: &Silent) -> Verdict {
     if *kind == ExitKind::Refused {
-        return finding(
-            why,
-            "use a profile with a certificate from `leasehold certs issue --role viewer`",
-        );
+        return finding(why, "use a profile with a certificate from `leasehold certs issue --role viewer`");
     }
     let member = survey.best().and_then(|best| best.nodes.iter().find(|node| node.address == *address));
     match member {
@@ -55,12 +52,8 @@ fn unanswered(survey: &Survey, Silent { address, why, remedy, kind }: &Silent) -
             format!("this machine cannot reach {} at {address}, although the leader can: {why}", node.name),
             remedy,
         ),
-        Some(node) => {
-            finding(format!("{} is unreachable at {address}: {why}", node.name), remedy)
-        }
-        None if survey.answers.is_empty() => {
-            finding(format!("{address} is unreachable: {why}"), remedy)
-        }
+        Some(node) => finding(format!("{} is unreachable at {address}: {why}", node.name), remedy),
+        None if survey.answers.is_empty() => finding(format!("{address} is unreachable: {why}"), remedy),
         None => finding(
             format!("{address} is unreachable and is not the address of any member: {why}"),
             "set `store` in the profile to the addresses from `leasehold admin nodes`",
@@ -84,9 +77,7 @@ pub(super) fn quorum(survey: &Survey) -> Vec<Verdict> {
     );
     let count = format!("{} of {all} store nodes are up", all - lost.len());
     if !leads && survey.answers.iter().any(|answer| follows_unseen(survey, answer)) {
-        return vec![Verdict::Unchecked(
-            "the last known leader is unreachable from this machine".to_owned(),
-        )];
+        return vec![Verdict::Unchecked("the last known leader is unreachable from this machine".to_owned())];
     }
     vec![match (all - lost.len()).checked_sub(majority) {
         None => finding(
@@ -100,7 +91,9 @@ pub(super) fn quorum(survey: &Survey) -> Vec<Verdict> {
         Some(0) if !lost.is_empty() => {
             finding(format!("{count}: one more failure will lose quorum"), bring_back)
         }
-        Some(margin) if !lost.is_empty() => finding(format!("{count}: the store can lose {margin} more"), bring_back),
+        Some(margin) if !lost.is_empty() => {
+            finding(format!("{count}: the store can lose {margin} more"), bring_back)
+        }
         _ if all == 2 => finding(
             "the store has two nodes and loses quorum if either fails",
             "add a third node; see docs/guides/maintenance.md",
@@ -142,7 +135,11 @@ pub(super) fn clocks(survey: &Survey) -> Vec<Verdict> {
         let off_ms = u64::try_from(off.unsigned_abs()).unwrap_or(u64::MAX);
         if off_ms > CLOCK_OFF_MAX_MS {
             verdicts.push(finding(
-                format!("the clock of {name} is {} {} most others", span_words(off_ms), if off > 0 { "ahead of" } else { "behind" }),
+                format!(
+                    "the clock of {name} is {} {} most others",
+                    span_words(off_ms),
+                    if off > 0 { "ahead of" } else { "behind" }
+                ),
                 "run `timedatectl set-ntp true` there. If NTP is already on, check `timedatectl \
                  timesync-status` or `chronyc sources`",
             ));
@@ -205,5 +202,7 @@ pub(super) fn versions(leader: &Answer) -> Vec<Verdict> {
     let versions: BTreeSet<&str> =
         processes.iter().filter_map(|(_, said)| Some((*said)?.version.as_str())).collect();
     let silent = processes.iter().filter(|(_, said)| said.is_none()).map(|(name, _)| *name);
-    std::iter::once(Verdict::Well(format!("all processes run {}", listed(versions)))).chain(untold(silent)).collect()
+    std::iter::once(Verdict::Well(format!("all processes run {}", listed(versions))))
+        .chain(untold(silent))
+        .collect()
 }

@@ -56,7 +56,12 @@ fn healthy(nodes: usize) -> Survey {
 /// The node at this place answers this machine no more.
 fn silence(survey: &mut Survey, at: usize) {
     let address = survey.answers.remove(at).address;
-    survey.silent.push(Silent { address, why: "refused".to_owned(), remedy: String::new(), kind: ExitKind::Unreachable });
+    survey.silent.push(Silent {
+        address,
+        why: "refused".to_owned(),
+        remedy: String::new(),
+        kind: ExitKind::Unreachable,
+    });
 }
 
 #[track_caller]

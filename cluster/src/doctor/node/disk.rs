@@ -71,9 +71,9 @@ pub(in crate::doctor) fn measure(folder: &Path) -> Measured {
         },
         (Err(error), _) => match error.kind() {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Measured::Full,
-            ErrorKind::PermissionDenied => Measured::Not(
-                "permission denied; run this as root, or as the node's user".to_owned(),
-            ),
+            ErrorKind::PermissionDenied => {
+                Measured::Not("permission denied; run this as root, or as the node's user".to_owned())
+            }
             _ => Measured::Fails(error.to_string()),
         },
     }
@@ -89,7 +89,10 @@ pub(super) fn judge(measured: &Measured, folder: &Path, allowed: Duration) -> Ve
         Measured::Full => vec![finding(format!("the disk holding {folder} is full"), free)],
         Measured::Fails(why) => vec![finding(format!("cannot write to {folder}: {why}"), mend)],
         Measured::Hangs => vec![finding(
-            format!("the disk holding {folder} has stalled: a write did not complete in {} s", PATIENCE.as_secs()),
+            format!(
+                "the disk holding {folder} has stalled: a write did not complete in {} s",
+                PATIENCE.as_secs()
+            ),
             format!("{mend}. If it is frozen, run `fsfreeze --unfreeze` on its mount point"),
         )],
         Measured::Writes { usual, free_bytes, is_nearly_full } => {
@@ -103,7 +106,10 @@ pub(super) fn judge(measured: &Measured, folder: &Path, allowed: Duration) -> Ve
             }];
             if *usual > allowed {
                 verdicts.push(finding(
-                    format!("the disk holding {folder} is slow: {takes}, and elections slow down above {} ms", allowed.as_millis()),
+                    format!(
+                        "the disk holding {folder} is slow: {takes}, and elections slow down above {} ms",
+                        allowed.as_millis()
+                    ),
                     "stop the node, move its data directory to a faster or dedicated disk, and update \
                      `data` in its file",
                 ));

@@ -38,7 +38,10 @@ pub(super) fn gather(listed: &[FrontendInterface]) -> Vec<Interface> {
 pub(super) fn judge_port(config: &FrontendFile) -> Option<Verdict> {
     (config.listen.port() != SERVER_PORT && !config.interfaces.is_empty()).then(|| {
         finding(
-            format!("`listen_port` is {}, but clients always send to port {SERVER_PORT}", config.listen.port()),
+            format!(
+                "`listen_port` is {}, but clients always send to port {SERVER_PORT}",
+                config.listen.port()
+            ),
             format!("remove `listen_port` from the file and run {RESTART}"),
         )
     })
@@ -56,9 +59,7 @@ pub(super) fn judge_states(interfaces: &[Interface]) -> Vec<Verdict> {
         }
         InterfaceState::NoCarrier => finding(
             format!("{name} has no carrier"),
-            format!(
-                "check the cable and the switch port until `ip link show dev {name}` shows LOWER_UP"
-            ),
+            format!("check the cable and the switch port until `ip link show dev {name}` shows LOWER_UP"),
         ),
         InterfaceState::NoLinkLocal => finding(
             format!("{name} has no usable link-local address, so responses cannot be sent on it"),
@@ -141,8 +142,10 @@ pub(super) fn judge_neighbours(table: Option<Neighbours>) -> Verdict {
     }
     let larger = max.saturating_mul(4).max(16_384);
     finding(
-        format!("{taken}, and the table has overflowed {overflows} times. Clients without an entry get no \
-         response"),
+        format!(
+            "{taken}, and the table has overflowed {overflows} times. Clients without an entry get no \
+         response"
+        ),
         format!(
             "run `sysctl net.ipv6.neigh.default.gc_thresh2={} \
              net.ipv6.neigh.default.gc_thresh3={larger}`, and add both settings to \

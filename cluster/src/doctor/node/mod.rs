@@ -31,9 +31,7 @@ pub(super) async fn examine(file: &Path, report: &mut Report) {
         Err(_)
             if std::fs::File::open(file).is_err_and(|e| e.kind() == std::io::ErrorKind::PermissionDenied) =>
         {
-            Verdict::Unchecked(
-                "permission denied; run this as root, or as the node's user".to_owned(),
-            )
+            Verdict::Unchecked("permission denied; run this as root, or as the node's user".to_owned())
         }
         Err(errors) => {
             finding(errors.to_string(), format!("edit it until `leasehold config check {shown}` passes"))

@@ -54,7 +54,9 @@ impl Port<'_> {
         let processes = fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.path());
         let holders: Vec<PathBuf> = processes.filter(|process| has_any(process, &sockets)).collect();
         match holders.first() {
-            None => Holder::Unknown("the port is in use; run this as root to identify the process".to_owned()),
+            None => {
+                Holder::Unknown("the port is in use; run this as root to identify the process".to_owned())
+            }
             Some(_) if holders.iter().any(|process| names(process, self.file)) => Holder::Own,
             Some(process) => Holder::Other {
                 program: fs::read_to_string(process.join("comm")).unwrap_or_default().trim().to_owned(),
@@ -87,9 +89,7 @@ impl Port<'_> {
             Holder::Own => Verdict::Well(format!("running and listening on {port}")),
             Holder::Unknown(why) => Verdict::Unchecked(format!("{port}: {why}")),
             Holder::Nobody => finding(
-                format!(
-                    "nothing is listening on {port}: the node is stopped or uses another address"
-                ),
+                format!("nothing is listening on {port}: the node is stopped or uses another address"),
                 format!("start it: {start}. If it exits, check `journalctl -u leasehold-{role}`"),
             ),
             Holder::Other { program, pid } => finding(

@@ -13,7 +13,9 @@ pub(super) async fn examine(security: Option<&Security>, nodes: Vec<(&str, Expec
         return vec![Verdict::Unchecked("its certificates cannot be loaded".to_owned())];
     };
     if nodes.is_empty() {
-        return vec![Verdict::Unchecked("this is the only store node, and it does not appear to be running".to_owned())];
+        return vec![Verdict::Unchecked(
+            "this is the only store node, and it does not appear to be running".to_owned(),
+        )];
     }
     let mut verdicts =
         vec![Verdict::Well(format!("all configured store nodes are reachable ({})", nodes.len()))];
@@ -26,7 +28,11 @@ pub(super) async fn examine(security: Option<&Security>, nodes: Vec<(&str, Expec
 }
 
 /// Connects to a store node. If that fails, returns the error and the remedy.
-pub(in crate::doctor) async fn probe(security: &Security, address: &str, expected: ExpectedServer) -> Option<(String, String)> {
+pub(in crate::doctor) async fn probe(
+    security: &Security,
+    address: &str,
+    expected: ExpectedServer,
+) -> Option<(String, String)> {
     let error: Box<dyn Error> = match endpoint(address) {
         Ok(endpoint) => endpoint.connect_with_connector(connector(security, expected)).await.err()?.into(),
         Err(error) => error.into(),
@@ -40,7 +46,9 @@ pub(in crate::doctor) async fn probe(security: &Security, address: &str, expecte
 pub(in crate::doctor) fn remedy(address: &str, cause: Option<&ConnectError>) -> String {
     let port = address.rsplit(':').next().unwrap_or_default();
     match cause {
-        Some(ConnectError::Resolve { .. }) => "correct the host name, or add it to DNS or /etc/hosts".to_owned(),
+        Some(ConnectError::Resolve { .. }) => {
+            "correct the host name, or add it to DNS or /etc/hosts".to_owned()
+        }
         Some(ConnectError::Handshake { is_wrong_server: true, .. }) => {
             format!("a different service or node is listening at {address}: correct the configured address")
         }

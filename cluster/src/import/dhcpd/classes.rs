@@ -51,8 +51,10 @@ impl Members {
 
 fn note_known(test: &Statement) {
     if test.words().iter().any(|word| word == "known") {
-        test.change("`known` matches clients with a host reservation, whereas in dhcpd it is always false in this \
-             context");
+        test.change(
+            "`known` matches clients with a host reservation, whereas in dhcpd it is always false in this \
+             context",
+        );
     }
 }
 
@@ -76,8 +78,10 @@ impl<'s> Conversion<'s> {
         for class in root.inside().iter().filter(|statement| statement.is("class")) {
             let theirs = class.joined(1);
             if self.class_of.contains_key(&theirs) {
-                class.leave_out("the class is already declared above; dhcpd merges such declarations, so combine them \
-                     into one block");
+                class.leave_out(
+                    "the class is already declared above; dhcpd merges such declarations, so combine them \
+                     into one block",
+                );
                 continue;
             }
             let name = self.class_names.give(&theirs);
@@ -95,16 +99,19 @@ impl<'s> Conversion<'s> {
                     .get(1 + usize::from(is_test || statement.is("spawn"))..)
                     .unwrap_or_default();
                 let translate = if is_test { expression::test } else { expression::value };
-                let text = translate(tokens, &self.definitions)
-                    .map_or_else(|why| statement.refuse(format!("{why}; as a result, the class has no members")), Some);
+                let text = translate(tokens, &self.definitions).map_or_else(
+                    |why| statement.refuse(format!("{why}; as a result, the class has no members")),
+                    Some,
+                );
                 is_whole &= text.is_some();
                 note_known(statement);
                 statement.take();
                 match text {
                     Some(value) if statement.is("spawn") => {
-                        statement
-                            .change("subclasses are not spawned; every client that has this value is a member \
-                                 of the class");
+                        statement.change(
+                            "subclasses are not spawned; every client that has this value is a member \
+                                 of the class",
+                        );
                         condition =
                             Some(condition.map_or(format!("{value} != ''"), |test| {
                                 format!("({test}) and {value} != ''")
@@ -206,8 +213,7 @@ impl<'s> Conversion<'s> {
                 .join(" and ")
                 .replace(" and (member('ALL'))", "");
             let name = self.class_names.give(&format!("if-line-{}", branch.line));
-            branch
-                .change(format!("converted to class {name}, whose options override link and pool options"));
+            branch.change(format!("converted to class {name}, whose options override link and pool options"));
             if within.is_none() {
                 note_known(branch);
             }
@@ -235,9 +241,8 @@ impl<'s> Conversion<'s> {
                 "dynamic bootp clients" | "authenticated clients" => Some("not member('ALL')".to_owned()),
                 _ => None,
             };
-            let test = test.or_else(|| {
-                statement.refuse("refers to an undeclared class or an unsupported client type")
-            });
+            let test = test
+                .or_else(|| statement.refuse("refers to an undeclared class or an unsupported client type"));
             statement.take();
             if statement.is("allow") { &mut allowed } else { &mut denied }.push(test?);
         }

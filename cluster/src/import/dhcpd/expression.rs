@@ -23,7 +23,9 @@ struct Reader<'t> {
 /// Translates a test.
 pub(super) fn test(tokens: &[Token], definitions: &Definitions) -> Result<String, String> {
     let test = whole(tokens, definitions, Reader::test)?;
-    Expression::parse(&test, &[]).map(|_| test.clone()).map_err(|error| format!("the converted expression `{test}` is invalid: {error}"))
+    Expression::parse(&test, &[])
+        .map(|_| test.clone())
+        .map_err(|error| format!("the converted expression `{test}` is invalid: {error}"))
 }
 
 /// Translates a value.

@@ -27,11 +27,12 @@ impl<'s> Conversion<'s> {
             Some((statement, self.identifier(statement).map_or_else(|why| statement.refuse(why), Some)?))
         });
         let Some((_, (key, value))) = known_by.next() else {
-            return block
-                .leave_out("missing `hardware` or a supported `host-identifier`");
+            return block.leave_out("missing `hardware` or a supported `host-identifier`");
         };
         known_by.for_each(|(other, _)| {
-            other.leave_out(format!("the reservation matches on {key} only; add a second reservation for this identifier"))
+            other.leave_out(format!(
+                "the reservation matches on {key} only; add a second reservation for this identifier"
+            ))
         });
         block.take();
         let fixed = |key| {
@@ -45,8 +46,10 @@ impl<'s> Conversion<'s> {
             let only = self.links.keys().next().filter(|_| self.links.len() == 1).map(String::as_str);
             link.or(only).into_iter().for_each(|link| table.set("link", link));
         } else if addresses.is_empty() && link.is_some() {
-            block.change("on other links, this host does not receive the options of the subnet in which it is \
-                 declared");
+            block.change(
+                "on other links, this host does not receive the options of the subnet in which it is \
+                 declared",
+            );
         }
         let subnet = self.subnet_of(addresses.first(), prefixes.first(), around);
         let has_fixed = !addresses.is_empty() || !prefixes.is_empty();
@@ -81,8 +84,10 @@ impl<'s> Conversion<'s> {
         }
         let own = scope.write_own_lifetimes(around, &mut table);
         if own.is_some_and(|own| has_own && !has_all_fixed && of_pools.any(|of_pool| *of_pool != own)) {
-            block.change("the lifetimes apply only to fixed leases; for pool leases, add the host to a class that \
-                 sets them");
+            block.change(
+                "the lifetimes apply only to fixed leases; for pool leases, add the host to a class that \
+                 sets them",
+            );
         }
         self.with_vendors.push((block, scope.vendors()));
         scope.write_options(&self.definitions, &mut table);
@@ -146,8 +151,10 @@ impl<'s> Conversion<'s> {
         let option = self.definitions.named(name)?;
         let data = option.encode(&statement.tokens[from..])?;
         if is_relays {
-            statement.change("if several relays supply this option, the value from the relay closest to the client is \
-                 used");
+            statement.change(
+                "if several relays supply this option, the value from the relay closest to the client is \
+                 used",
+            );
         } else if option.code != 1 {
             statement.change(
                 "matched against options added by relays, whereas dhcpd checks only the client's message",
@@ -156,11 +163,16 @@ impl<'s> Conversion<'s> {
         Ok(match (option.enterprise, option.code, data.split_first_chunk::<4>()) {
             (None, 1, _) => ("duid", colons(&data)),
             (None, 18, _) => ("interface_id", octets_text(&data)),
-            (None, 37, Some((number, id))) => ("remote_id", format!("{}:{}", u32::from_be_bytes(*number), octets_text(id))),
+            (None, 37, Some((number, id))) => {
+                ("remote_id", format!("{}:{}", u32::from_be_bytes(*number), octets_text(id)))
+            }
             (None, 38, _) => ("subscriber_id", octets_text(&data)),
             (None, 79, Some(([0, 1, ..], _))) => ("link_layer", colons(&data[2..])),
-            _ => return Err("unsupported identifier; a reservation can match a DUID, a hardware address, or a relay's \
-                 Interface-Id, Remote-Id or Subscriber-Id".to_owned()),
+            _ => return Err(
+                "unsupported identifier; a reservation can match a DUID, a hardware address, or a relay's \
+                 Interface-Id, Remote-Id or Subscriber-Id"
+                    .to_owned(),
+            ),
         })
     }
 }

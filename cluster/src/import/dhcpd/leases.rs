@@ -38,18 +38,26 @@ pub(in crate::import) fn read(file: &Path, text: &str, found: &mut Found) -> Res
         match statement.words().first().map_or("", String::as_str) {
             "authoring-byte-order" => is_big_endian = statement.joined(1) == "big-endian",
             "server-duid" => found.server_duid = statement.tokens.get(1).and_then(Token::octets),
-            "lease" => return Err(format!("{}: the file contains DHCPv4 leases; specify dhcpd6.leases", file.display())),
+            "lease" => {
+                return Err(format!(
+                    "{}: the file contains DHCPv4 leases; specify dhcpd6.leases",
+                    file.display()
+                ));
+            }
             "host" => found.add(
                 statement.line,
-                Err("hosts created through OMAPI are not imported; add this one with `admin hosts add`".to_owned()),
+                Err("hosts created through OMAPI are not imported; add this one with `admin hosts add`"
+                    .to_owned()),
             ),
             "ia-na" | "ia-ta" | "ia-pd" => {
                 for held in
                     statement.inside().iter().filter(|inner| inner.is("iaaddr") || inner.is("iaprefix"))
                 {
-                    let wrong =
-                        || "the lease has a missing or invalid client, address, state, lifetime or expiry \
-                             time".to_owned();
+                    let wrong = || {
+                        "the lease has a missing or invalid client, address, state, lifetime or expiry \
+                             time"
+                            .to_owned()
+                    };
                     let lease = lease(&statement, held, is_big_endian).ok_or_else(wrong);
                     // An IA keeps its ended lease for an hour, while another may have the address.
                     if !lease

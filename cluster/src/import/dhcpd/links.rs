@@ -22,7 +22,8 @@ pub(super) struct Link<'s> {
 /// The subnets in a block and in its groups.
 fn subnets_in(block: &Statement) -> Vec<(&Statement, Prefix)> {
     if block.is("subnet6") {
-        let prefix = values::prefix(&block.joined(1)).or_else(|| block.refuse("missing or invalid IPv6 prefix"));
+        let prefix =
+            values::prefix(&block.joined(1)).or_else(|| block.refuse("missing or invalid IPv6 prefix"));
         return prefix.map(|prefix| (block, prefix)).into_iter().collect();
     }
     block
@@ -78,8 +79,10 @@ impl<'s> Conversion<'s> {
                     inner.take();
                     let scope = scope.of(inner, &self.definitions);
                     if inner.is("subnet6") && scope.has_options() {
-                        inner.change("the link has several subnets, so this subnet's options are sent only to its \
-                             reserved hosts and to clients with a lease from its pools");
+                        inner.change(
+                            "the link has several subnets, so this subnet's options are sent only to its \
+                             reserved hosts and to clients with a lease from its pools",
+                        );
                     }
                     self.declarations(inner, &scope, link);
                 }
@@ -167,7 +170,9 @@ impl<'s> Conversion<'s> {
         }
         if self.pools.len() == pools {
             let idle = self.pool_names.give(&format!("{name}-idle"));
-            first.change(format!("the subnet has no range; added placeholder pool {idle}, which assigns no leases"));
+            first.change(format!(
+                "the subnet has no range; added placeholder pool {idle}, which assigns no leases"
+            ));
             let table = Table::idle_pool(&idle, &name, on_link, self.links.len());
             self.tables.push(table);
             self.pools.push(idle);

@@ -1,4 +1,4 @@
-//! Converts ISC dhcpd's configuration for DHCPv6 (docs/moving-from-dhcpd.md).
+//! Converts ISC dhcpd's configuration for DHCPv6 (docs/guides/migration.md).
 //!
 //! `syntax` reads the file into statements. Whoever converts one gives it a verdict. At the end `verdicts` goes through
 //! all of them, so that none is passed over in silence.
@@ -133,8 +133,9 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
     head.append(&mut tables);
     head.push(finish::relationship("dhcpd", arguments, pools, global.preference, duid.as_deref()));
     let rest = Some(comment(&root.take_comments())).filter(|rest| !rest.is_empty());
-    let rest =
-        rest.map(|rest| format!("# Other comments from the dhcpd configuration:\n#\n{rest}")).unwrap_or_default();
+    let rest = rest
+        .map(|rest| format!("# Other comments from the dhcpd configuration:\n#\n{rest}"))
+        .unwrap_or_default();
     let (text, hosts) = finish::texts(arguments, ["", &rest], head, |at, why| hosts[at].leave_out(why));
     verdicts::collect(&root, &mut report.entries);
     Ok(Imported { text, hosts, report })
@@ -192,5 +193,7 @@ fn server_duid(statement: &Statement) -> Option<Vec<u8>> {
     };
     statement.take();
     let whole = head.zip(last).map(|(head, rest)| [head, rest].concat());
-    whole.or_else(|| statement.refuse("dhcpd generated part of the DUID; pass the complete DUID with --server-duid"))
+    whole.or_else(|| {
+        statement.refuse("dhcpd generated part of the DUID; pass the complete DUID with --server-duid")
+    })
 }

@@ -166,7 +166,8 @@ impl Definitions {
                 None if space == TOP && catalogue::by_code(code).is_some() => {
                     statement.change("the option is built in and needs no definition");
                 }
-                None => statement.change("the definition is omitted, and the option's values are converted to raw bytes"),
+                None => statement
+                    .change("the definition is omitted, and the option's values are converted to raw bytes"),
             }
             all.insert((*name).to_owned(), Definition { code, enterprise, types, repeated });
         }
@@ -223,9 +224,8 @@ impl Definition {
                 ("boolean", "off") => Some(vec![0]),
                 _ => values::one(kind, &token.plain()),
             };
-            octets.ok_or_else(|| {
-                format!("`{token}` is not a valid {kind} value (DNS names are not resolved)")
-            })
+            octets
+                .ok_or_else(|| format!("`{token}` is not a valid {kind} value (DNS names are not resolved)"))
         };
         Ok(self
             .types

@@ -219,8 +219,10 @@ impl<'s> Scope<'s> {
         let valid = self.valid.map_or(VALID_SECS, |(secs, _)| secs.max(1));
         let preferred = match self.preferred {
             Some((secs, statement)) if secs > valid => {
-                statement.change("reduced to the valid lifetime, because clients discard a lease whose preferred \
-                     lifetime is longer");
+                statement.change(
+                    "reduced to the valid lifetime, because clients discard a lease whose preferred \
+                     lifetime is longer",
+                );
                 valid
             }
             Some((secs, _)) => secs,

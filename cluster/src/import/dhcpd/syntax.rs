@@ -152,7 +152,9 @@ impl<'t> Reader<'t> {
             let (octet, len) = match octets[at..] {
                 [] | [b'\\'] => return Err("unterminated string"),
                 [b'"', ..] => break,
-                [b'\\', b'x', ..] => (number(at + 2, 2, 16).ok_or("expected two hexadecimal digits after \\x")?, 4),
+                [b'\\', b'x', ..] => {
+                    (number(at + 2, 2, 16).ok_or("expected two hexadecimal digits after \\x")?, 4)
+                }
                 [b'\\', b'0'..=b'3', ..] => {
                     let len = octets[at + 1..]
                         .iter()

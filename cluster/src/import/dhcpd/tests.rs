@@ -109,7 +109,9 @@ fn no_part_of_a_file_causes_a_panic() {
         let _ = converted(&CAMPUS[..at], None);
         let _ = converted(&format!("{}{}", &CAMPUS[..at], &CAMPUS[CAMPUS.len().min(at + 9)..]), None);
     }
-    assert!(converted(&"group {".repeat(10_000), None).is_err_and(|why| why.contains("too many nested blocks")));
+    assert!(
+        converted(&"group {".repeat(10_000), None).is_err_and(|why| why.contains("too many nested blocks"))
+    );
     assert!(converted("include \"dhcpd6.conf\";", None).is_err_and(|why| why.contains("circular")));
     assert!(converted(&format!("if {} {{}}", "(".repeat(10_000)), None).is_ok());
 }

@@ -28,7 +28,10 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ("failover", "failover between the relationship's two frontends is built in"),
     ("omapi-*", "use `leasehold admin` instead"),
     ("log log-facility", "configure [log] in each node file; use `admin trace` to trace a client"),
-    ("log-threshold-*", "configure [metrics] in each node file; pool exhaustion is also reported as an event"),
+    (
+        "log-threshold-*",
+        "configure [metrics] in each node file; pool exhaustion is also reported as an event",
+    ),
     (
         "lease-file-name dhcpv6-lease-file-name lease-id-format db-time-format dont-use-fsync",
         "leases are kept in the store; import them with `leasehold import leases`",
@@ -37,15 +40,21 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "pid-file-name dhcpv6-pid-file-name local-port remote-port local-address* bind-local-address6 interface",
         "configure addresses, ports and interfaces in each frontend's node file",
     ),
-    ("on execute set unset eval", "executable statements are not supported; to record lease changes, configure [history] on the store \
-         nodes"),
+    (
+        "on execute set unset eval",
+        "executable statements are not supported; to record lease changes, configure [history] on the store \
+         nodes",
+    ),
     ("lease", "per-class lease limits are not supported; use [limits] to set a limit per client or per port"),
     (
         "limit-addrs-per-ia limit-prefs-per-ia",
         "each IA is assigned one new lease; use `leases_per_client` to set a limit per client",
     ),
     ("prefix-length-mode", "a client gets the prefix length it requests, or the closest available length"),
-    ("use-eui-64 persist-eui-64-leases", "addresses are allocated sequentially or by a keyed hash of the client's identity"),
+    (
+        "use-eui-64 persist-eui-64-leases",
+        "addresses are allocated sequentially or by a keyed hash of the client's identity",
+    ),
     ("release-on-roam", "when a client moves to another link, its old lease is left to expire"),
     ("dhcpv6-set-tee-times", "T1 and T2 are always sent"),
     ("class", "only top-level classes are converted; move this class to the top level"),

@@ -58,9 +58,8 @@ impl<'k> Chosen<'k> {
                 _ if earlier.is_some_and(|earlier| earlier != at) => {
                     node.change(format!("{value} selects an earlier link, as it does in Kea"));
                 }
-                ("interface", _) => {
-                    node.change(format!("set link = \"{name}\" for this interface in each frontend's node file"))
-                }
+                ("interface", _) => node
+                    .change(format!("set link = \"{name}\" for this interface in each frontend's node file")),
                 _ if earlier.is_some() => {}
                 ("interface-id", _) => by("interface_id", octets_text(value.as_bytes())),
                 (_, Err(_)) => node.leave_out(format!("`{value}` is not an IPv6 address")),
@@ -74,8 +73,10 @@ impl<'k> Chosen<'k> {
                         prefixes.push(format!("{relay}/128"));
                     }
                     _ => {
-                        node.change(format!("{relay} is matched against the relay's source address instead of its \
-                             link-address"));
+                        node.change(format!(
+                            "{relay} is matched against the relay's source address instead of its \
+                             link-address"
+                        ));
                         by("relay", relay.to_string());
                     }
                 },

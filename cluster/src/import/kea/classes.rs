@@ -69,9 +69,12 @@ impl<'k> Classes<'k> {
         for scope in scopes {
             let names = scope.texts(&GUARDS);
             if names.iter().any(|name| name.starts_with("HA_")) {
-                GUARDS
-                    .iter()
-                    .for_each(|key| scope.change_key(key, "the class restriction is removed because partners share their pools"));
+                GUARDS.iter().for_each(|key| {
+                    scope.change_key(
+                        key,
+                        "the class restriction is removed because partners share their pools",
+                    )
+                });
             } else if !names.is_empty() {
                 lists.push(names.into_iter().map(|name| self.name(name)).collect::<Vec<_>>());
             }
@@ -132,8 +135,14 @@ impl<'k> Classes<'k> {
         }
         let mut test = class.text("test").map(|test| self.renamed(test));
         if let Some(Err(error)) = test.as_ref().map(|test| Expression::parse(test, &written.names())) {
-            class.refuse_key("test", format!("{error}; as a result, the class matches only host reservations that list it"));
-            class.comments.borrow_mut().push(format!("Kea test expression (not converted): {}", test.take()?));
+            class.refuse_key(
+                "test",
+                format!("{error}; as a result, the class matches only host reservations that list it"),
+            );
+            class
+                .comments
+                .borrow_mut()
+                .push(format!("Kea test expression (not converted): {}", test.take()?));
         } else if test.as_deref() != class.text("test") {
             class.change_key("test", "updated to use the new class names");
         } else if test.is_none() && is_built_in(kea_name) {
@@ -141,7 +150,8 @@ impl<'k> Classes<'k> {
         }
         let places = self.evaluated_in.get(kea_name).map(|places| any_of(places));
         if is_additional(class) {
-            let places = places.or_else(|| class.refuse("no subnet or pool requires this class to be evaluated"))?;
+            let places =
+                places.or_else(|| class.refuse("no subnet or pool requires this class to be evaluated"))?;
             class.change(format!("the test is restricted to {places}"));
             test = match test {
                 Some(test) => Some(format!("{places} and ({test})")),
@@ -173,11 +183,15 @@ impl<'k> Classes<'k> {
         table.comments.extend(class.take_comments());
         for (places, options) in by_places {
             if options.iter().any(|option| option.forced) {
-                class.change("`always-send` does not apply where a subnet or pool sets the option; add `force` there");
+                class.change(
+                    "`always-send` does not apply where a subnet or pool sets the option; add `force` there",
+                );
             }
             let other = self.names.give(&format!("{name}-options"));
-            class.change(format!("options that subnets or pools also set were moved to class {name}-options, so that the \
-                 subnet and pool values still take precedence"));
+            class.change(format!(
+                "options that subnets or pools also set were moved to class {name}-options, so that the \
+                 subnet and pool values still take precedence"
+            ));
             let places = self.shared(places?, written);
             written.add(&other, Some(format!("member('{name}') and not {places}")), Vec::new());
             definitions.write(options, &[], written.last());

@@ -127,8 +127,7 @@ impl<'k> Database<'k> {
         let mut tried = programs.iter().map(|program| self.command(program, query).output());
         let found =
             tried.find(|output| !output.as_ref().is_err_and(|error| error.kind() == ErrorKind::NotFound));
-        let output =
-            found.ok_or_else(|| wrong(&format!("{} not found; install {package}", programs[0])))?;
+        let output = found.ok_or_else(|| wrong(&format!("{} not found; install {package}", programs[0])))?;
         let output = output.map_err(|error| wrong(&error.to_string()))?;
         if !output.status.success() {
             return Err(wrong(String::from_utf8_lossy(&output.stderr).trim()));

@@ -104,7 +104,8 @@ impl<'k> Definitions<'k> {
                     ours.push(wire);
                 }
                 None if is_known => node.change("the option is built in and needs no definition"),
-                None => node.change("the definition is omitted, and the option's values are converted to raw bytes"),
+                None => node
+                    .change("the definition is omitted, and the option's values are converted to raw bytes"),
             }
             all.push(definition);
         }

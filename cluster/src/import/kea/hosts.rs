@@ -53,8 +53,10 @@ fn leave_out_hidden(server: &Node, reservations: &[Node]) {
             octets(node, "duid").as_deref()
             && hardware.contains(address)
         {
-            node.leave_out("unused in Kea, which matches this client to the reservation for the hardware address in \
-                 its DUID");
+            node.leave_out(
+                "unused in Kea, which matches this client to the reservation for the hardware address in \
+                 its DUID",
+            );
         }
     }
 }
@@ -125,8 +127,10 @@ impl<'k> Conversion<'k> {
         let known_by = [("duid", "duid"), ("hw-address", "link_layer")];
         let Some((key, text)) = known_by.iter().find_map(|(theirs, ours)| Some((*ours, node.text(theirs)?)))
         else {
-            return node.refuse("missing `duid` or `hw-address`; Leasehold can also match a reservation on `interface_id`, \
-                 `remote_id` or `subscriber_id`");
+            return node.refuse(
+                "missing `duid` or `hw-address`; Leasehold can also match a reservation on `interface_id`, \
+                 `remote_id` or `subscriber_id`",
+            );
         };
         let octets = values::binary(text).or_else(|| node.refuse(format!("`{text}` is not hexadecimal")))?;
         let identity = octets.iter().map(|octet| format!("{octet:02x}")).collect::<Vec<_>>().join(":");
@@ -149,8 +153,10 @@ impl<'k> Conversion<'k> {
         let home = home.filter(|_| counts != [0, 0]);
         if home.is_some_and(|home| home.has_own_times) {
             Lifetimes::of(&scopes).write_for_host(&mut table);
-            node.change("fixed leases use the subnet's lifetimes, even if a class sets different ones, and take T1 \
-                 and T2 from a pool on the link");
+            node.change(
+                "fixed leases use the subnet's lifetimes, even if a class sets different ones, and take T1 \
+                 and T2 from a pool on the link",
+            );
         }
         let inherited_len = home.map_or(0, |home| home.inherited_len);
         let has_options = |node: &Node| !node.list("option-data").is_empty();
@@ -159,9 +165,7 @@ impl<'k> Conversion<'k> {
             node.change("the subnet's options were copied to the reservation, so they override pool options");
         }
         if is_guarded(&scopes[..inherited_len]) {
-            node.change(
-                "the reservation applies even if the client is not in the subnet's classes",
-            );
+            node.change("the reservation applies even if the client is not in the subnet's classes");
         }
         let classes = node.texts(&["client-classes"]).into_iter().map(|name| self.classes.name(name));
         table.set("classes", classes.collect::<Vec<_>>());

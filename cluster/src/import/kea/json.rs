@@ -175,9 +175,9 @@ impl Reader {
                     return Err(self.error("expected a key in double quotes"));
                 };
                 if !keys.insert(name.clone()) {
-                    return Err(
-                        self.error(&format!("duplicate key `{name}`, which Kea also rejects; remove one of the definitions"))
-                    );
+                    return Err(self.error(&format!(
+                        "duplicate key `{name}`, which Kea also rejects; remove one of the definitions"
+                    )));
                 }
                 if !self.eat(':')? {
                     return Err(self.error("expected `:`"));
@@ -212,8 +212,10 @@ impl Reader {
             let near: String = rest.lines().next().unwrap_or_default().chars().take(30).collect();
             self.error(&match near.as_str() {
                 "" => "unexpected end of file; check for an unclosed bracket".to_owned(),
-                near => format!("invalid JSON value `{near}`; enclose strings in straight double quotes and escape a \
-                     backslash as `\\\\`"),
+                near => format!(
+                    "invalid JSON value `{near}`; enclose strings in straight double quotes and escape a \
+                     backslash as `\\\\`"
+                ),
             })
         })?;
         self.take(len);

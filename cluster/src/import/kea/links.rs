@@ -111,8 +111,10 @@ pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
         let selectors: Vec<_> = subnets.iter().flat_map(Subnet::selectors).collect();
         let earlier = selectors.iter().find_map(|(selector, node)| Some((*guarded.get(selector)?, node)));
         let at = earlier.map_or(links.len(), |(at, node)| {
-            node.change("an earlier class-restricted subnet has the same value, so the two subnets are merged into \
-                 one link");
+            node.change(
+                "an earlier class-restricted subnet has the same value, so the two subnets are merged into \
+                 one link",
+            );
             at
         });
         for (selector, _) in selectors {
@@ -150,8 +152,10 @@ fn join_by_relays(links: &mut [Vec<Subnet<'_>>]) {
             .flat_map(Subnet::relays)
             .filter_map(|(relay, node)| Some((chosen.link_of(relay)?, node)));
         if let Some((other, node)) = others.find(|(other, _)| is_one_link(*other)) {
-            node.change("the relay address is in another subnet and a class selects between the two, so they are \
-                 merged into one link");
+            node.change(
+                "the relay address is in another subnet and a class selects between the two, so they are \
+                 merged into one link",
+            );
             let joining = std::mem::take(&mut links[at]);
             chosen.add(other, &joining);
             links[other].extend(joining);
@@ -216,8 +220,10 @@ impl<'k> Conversion<'k> {
         self.tables.push(table);
         self.tables.extend(names::of_link(subnets));
         if subnets.len() > 1 && subnets.iter().any(|subnet| is_guarded(&subnet.own()[..1])) {
-            first.scopes[0].change("a client rejected by one subnet on this link is served from the others, which Kea does \
-                 only if `relay` or `interface` selects them");
+            first.scopes[0].change(
+                "a client rejected by one subnet on this link is served from the others, which Kea does \
+                 only if `relay` or `interface` selects them",
+            );
         }
         // Fixed leases have these where the link has no pool of their kind.
         let times = Lifetimes::of(&first.scopes);

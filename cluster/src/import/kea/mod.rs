@@ -1,4 +1,4 @@
-//! Converts Kea's configuration for DHCPv6 (docs/moving-from-kea.md).
+//! Converts Kea's configuration for DHCPv6 (docs/guides/migration.md).
 //!
 //! `json` reads the file into `node`s. Whoever reads a parameter from a node counts it as taken, and may say that it is
 //! changed or left out. At the end `verdicts` goes through all nodes, so that none is passed over in silence.
@@ -96,8 +96,9 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
     let Conversion { classes, definitions, mut tables, hosts, .. } = conversion;
     head.extend(classes.tables(server, &definitions));
     let rest = Some(comment(&root.take_comments())).filter(|rest| !rest.is_empty());
-    let rest =
-        rest.map(|rest| format!("# Other comments from the Kea configuration:\n#\n{rest}")).unwrap_or_default();
+    let rest = rest
+        .map(|rest| format!("# Other comments from the Kea configuration:\n#\n{rest}"))
+        .unwrap_or_default();
     head.append(&mut tables);
     head.push(relationship);
     let (text, hosts) = finish::texts(arguments, [&first, &rest], head, |at, why| hosts[at].leave_out(why));
@@ -116,7 +117,10 @@ fn server_of(root: &Node) -> Result<&Node, String> {
         if let node::Json::List(answers) = &root.value { answers.first().unwrap_or(root) } else { root };
     let server = top.get("arguments").unwrap_or(top).get("Dhcp6");
     server.ok_or_else(|| {
-        format!("{}: missing \"Dhcp6\"; specify the configuration file for kea-dhcp6, not kea-dhcp4", root.file)
+        format!(
+            "{}: missing \"Dhcp6\"; specify the configuration file for kea-dhcp6, not kea-dhcp4",
+            root.file
+        )
     })
 }
 

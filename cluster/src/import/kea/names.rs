@@ -28,8 +28,10 @@ impl<'k> Names<'k> {
         });
         let mode = text("ddns-replace-client-name");
         if let Some(("always" | "when-not-present", scope)) = mode {
-            scope
-                .change_key("ddns-replace-client-name", "a client receives a name only if it sends the Client FQDN option");
+            scope.change_key(
+                "ddns-replace-client-name",
+                "a client receives a name only if it sends the Client FQDN option",
+            );
         }
         Self {
             domain: text("ddns-qualifying-suffix").map(|(domain, _)| domain.trim_matches('.')),

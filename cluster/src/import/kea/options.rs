@@ -80,12 +80,16 @@ impl<'k> Definitions<'k> {
 
     fn entry(&self, node: &'k Node) -> Option<Entry<'k>> {
         if node.flag("never-send") == Some(true) {
-            return node.refuse("`never-send` is not supported; remove the option from the enclosing scope and set it only \
-                 where it is needed");
+            return node.refuse(
+                "`never-send` is not supported; remove the option from the enclosing scope and set it only \
+                 where it is needed",
+            );
         }
         if !node.texts(&["client-classes"]).is_empty() {
-            return node.refuse("`client-classes` on an option is not supported; set the option in a class whose test \
-                 combines member() with link() or pool()");
+            return node.refuse(
+                "`client-classes` on an option is not supported; set the option in a class whose test \
+                 combines member() with link() or pool()",
+            );
         }
         let definition = self.of(node).map_or_else(|why| node.refuse(why), Some)?;
         let space = space(node);
@@ -172,7 +176,9 @@ impl<'k> Definitions<'k> {
                 let octets = if entry.space == TOP {
                     (0, entry.data[4..].to_vec())
                 } else {
-                    entry.node.change("a client that requests option 17 receives all of this vendor's options");
+                    entry
+                        .node
+                        .change("a client that requests option 17 receives all of this vendor's options");
                     if entry.is_forced {
                         entry.node.change_key(
                             "always-send",

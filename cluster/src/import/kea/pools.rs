@@ -72,15 +72,19 @@ impl<'k> Conversion<'k> {
         for scope in
             subnet.scopes[..inherited_len].iter().filter(|scope| !scope.list("option-data").is_empty())
         {
-            scope.change("the link has several subnets, so this subnet's options are sent only to its reserved hosts \
-                 and to clients with a lease from its pools");
+            scope.change(
+                "the link has several subnets, so this subnet's options are sent only to its reserved hosts \
+                 and to clients with a lease from its pools",
+            );
         }
     }
 
     pub(super) fn idle_pool(&mut self, link: &str, subnet: &Subnet<'k>, place: usize) {
         let name = self.pool_names.give(&format!("{link}-idle"));
         let table = Table::idle_pool(&name, link, subnet.prefix, place);
-        subnet.scopes[0].change(format!("the subnet has no pool; added placeholder pool {name}, which assigns no leases"));
+        subnet.scopes[0].change(format!(
+            "the subnet has no pool; added placeholder pool {name}, which assigns no leases"
+        ));
         self.tables.push(table);
         self.pools.push((true, name));
     }

@@ -10,7 +10,10 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "list the interfaces in each frontend's node file, with `relays = true` on those that receive \
          relayed messages",
     ),
-    ("lease-database data-directory", "leases are kept in the store; import them with `leasehold import leases`"),
+    (
+        "lease-database data-directory",
+        "leases are kept in the store; import them with `leasehold import leases`",
+    ),
     ("hosts-database hosts-databases", "pass --hosts FILE to convert the host reservations in a database"),
     (
         "config-control server-tag",

@@ -57,7 +57,10 @@ pub(in crate::import) fn read_text(path: &Path) -> Result<String, String> {
     let mut octets = Vec::new();
     let read = File::open(path).and_then(|file| file.take(OCTETS_MAX + 1).read_to_end(&mut octets));
     if read.map_err(|error| wrong(format!("cannot read the file: {error}")))? as u64 > OCTETS_MAX {
-        return Err(wrong(format!("the file exceeds {} GiB; split it and import each part", OCTETS_MAX >> 30)));
+        return Err(wrong(format!(
+            "the file exceeds {} GiB; split it and import each part",
+            OCTETS_MAX >> 30
+        )));
     }
     spreadsheet_text(&octets).map(|(text, _)| text).map_err(wrong)
 }

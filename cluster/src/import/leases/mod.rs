@@ -73,7 +73,9 @@ pub(super) fn server_duid(text: &str) -> Result<Duid, String> {
     }
     parse_duid(&read_text(Path::new(text))?).or_else(|_| {
         let duid = Found::read(Path::new(text)).ok().and_then(|found| Duid::new(&found.server_duid?).ok());
-        duid.ok_or_else(|| "no server DUID found in the file; specify kea-dhcp6-serverid or dhcpd6.leases".to_owned())
+        duid.ok_or_else(|| {
+            "no server DUID found in the file; specify kea-dhcp6-serverid or dhcpd6.leases".to_owned()
+        })
     })
 }
 
@@ -128,7 +130,10 @@ async fn send(arguments: &Arguments, access: &StoreAccess, found: &Found) -> Res
         let request = v1::ImportLeasesRequest { leases, replace, dry_run };
         let answer = access.call(async |mut store| store.import_leases(request.clone()).await).await;
         if answer.is_err() && summary.taken > 0 && !dry_run {
-            output::tell(format_args!("{} leases were imported before the error. Run the import again to add the rest.", summary.taken));
+            output::tell(format_args!(
+                "{} leases were imported before the error. Run the import again to add the rest.",
+                summary.taken
+            ));
         }
         for ((at, lease), result) in origins.iter().zip(answer?.results) {
             match result.change() {
@@ -187,7 +192,10 @@ impl Summary {
             }
         }
         if lines.len() < self.refused.len() {
-            lines.push(format!("and {} more; use --output json to list them all", self.refused.len() - lines.len()));
+            lines.push(format!(
+                "and {} more; use --output json to list them all",
+                self.refused.len() - lines.len()
+            ));
         }
         lines.join("\n")
     }

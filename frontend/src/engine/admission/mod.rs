@@ -11,6 +11,9 @@
 //!
 //! Invariants: never more than [`Bounds`] waits; below these limits nothing is lost; of one message only the latest
 //! copy waits, in the place of the first; no class is locked out for ever; in steady state nothing is allocated.
+//!
+//! Limitations: while the packet thread gets no CPU time, the kernel drops datagrams regardless of class. If an
+//! overload outlasts `takeover_after`, both partners answer retransmissions, which duplicates work.
 
 mod class_queue;
 mod peek;

@@ -42,6 +42,8 @@ pub(super) fn can_take(cx: &Context<'_, '_>, delegated: Prefix) -> bool {
 }
 
 /// The part of a delegated prefix that stays with the delegating side, as the pool configures it.
+///
+/// Prefixes of a removed pool are renewed without the option, because the setting is removed with the pool.
 fn excluded_of(cx: &Context<'_, '_>, delegated: Prefix) -> Option<Prefix> {
     cx.topology.pool_of(delegated)?.exclude?.of(delegated)
 }

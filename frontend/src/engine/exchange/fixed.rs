@@ -115,6 +115,8 @@ pub(super) fn is_up_to_date(leases: &Leases) -> bool {
 
 /// Which of a host's fixed leases go into this IA. A lease stays in the IA that names it. The other leases go to the
 /// IAs that have none yet, one each; any that are left go to the first IA.
+///
+/// Prefix length hints are ignored.
 fn share_of(cx: &Context<'_, '_>, host: &Host, ia: &Ia<'_>) -> Prefixes {
     let ias = || cx.message.ias_of(ia.kind);
     let fixed = host.fixed.iter().copied().filter(|prefix| {

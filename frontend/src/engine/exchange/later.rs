@@ -29,6 +29,9 @@ const IN_VAIN_MAX: usize = 8;
 impl<S: ReplySink> Desk<'_, S> {
     /// The store's word on a frontend has changed, so this frontend may have to answer messages that it left to its
     /// partner. They are judged anew. `link`: only those of this link.
+    ///
+    /// The partner may already have answered some of them, which can leave a client with an unused lease (R9).
+    /// Ruling that out would delay the takeover.
     pub(in crate::engine) fn judged_anew(&mut self, frontend: &FrontendId, link: Option<LinkId>) {
         let partner = (frontend != self.leases.frontend()).then(|| frontend.clone());
         self.release(Releasing::LeftTo { partner, link });

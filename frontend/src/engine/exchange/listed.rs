@@ -7,6 +7,9 @@
 //!   store is asked to adopt the lease.
 //!
 //! Source: RFC 9915 §18.3.4, §18.3.5.
+//!
+//! Limitation: withdrawing a lease in a Reply does not end its record. It keeps its route, its leasequery entry and
+//! possibly its DNS name until it expires.
 
 use super::context::{Context, names};
 use super::fixed::is_up_to_date;

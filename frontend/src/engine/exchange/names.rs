@@ -89,6 +89,9 @@ pub(super) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) 
 }
 
 /// S, N or neither, for a client with these flags (DN-03).
+///
+/// Limitation: the N flag is not stored. With `unasked`, a client that sets it only in its Request gets a generated
+/// name when it renews without Client FQDN.
 fn updates_for(names: Option<&Names>, asked: u8) -> u8 {
     match names.map(|names| names.said.update()).unwrap_or_default() {
         NameUpdates::Unspecified => FLAG_N,

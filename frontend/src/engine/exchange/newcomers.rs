@@ -12,6 +12,8 @@ use leasehold_proto::words::{FrontendId, RelationshipId};
 use std::time::Duration;
 
 /// How long a partner is new. Why two seconds: a frontend that reads nothing for longer counts as not live.
+///
+/// If both partners are replaced together, neither can cover for the other, and clients may have to retransmit.
 const NEW_FOR: Duration = Duration::from_secs(2);
 
 /// The relationships whose partner is new, and since when.

@@ -18,6 +18,9 @@ use std::time::Duration;
 
 /// How long Requests of one client are left to the partner. Why five seconds: the client sends the first copies after
 /// one and three seconds, and the next one after seven.
+///
+/// Both partners may still assign a lease (R9) if three Requests or Replies in a row are lost, or if the client
+/// adds an IA in a Renew.
 const LEFT_FOR: Duration = Duration::from_secs(5);
 /// A client sends its Request within this time after the Advertise. Some wait a second for better offers.
 const REQUESTED_WITHIN: Duration = Duration::from_secs(3);

@@ -20,6 +20,9 @@ impl<S: ReplySink> Desk<'_, S> {
     /// For a Request or Solicit: who owns the ranges of the leases that it names, as far as they lie in ranges of
     /// either partner. If each owns one, the offer lists a lease that the client has already, which either may extend.
     /// Then the others count. `None` if they tell nothing either.
+    ///
+    /// Limitation: with load balancing, if a client requests an address whose assignment to another client is not
+    /// committed yet, each partner may defer to the other until the client retransmits.
     pub(super) fn offered_by(
         &self,
         at: LinkAndServer<'_>,
@@ -109,6 +112,9 @@ impl<S: ReplySink> Desk<'_, S> {
     }
 
     /// Whether the partner may answer a message too, which this frontend answers for this cause.
+    ///
+    /// Limitation: partners receive a change of link or liveness status milliseconds apart. Both may answer a new
+    /// client in that window, and R9 releases the second lease.
     #[inline]
     pub(super) fn is_in_doubt(&self, turn: &Turn<'_>, cause: Cause, message: &ClientMessage<'_>) -> bool {
         // With a late message the partner waits for a sign. Were both to wait, both would answer.

@@ -15,6 +15,10 @@ type Octets = smallvec::SmallVec<[u8; CHAIN_LEN_MAX]>;
 /// The rare fields of a lease whose client was heard through these relays, or directly. A direct client has them only
 /// for Reconfigure, as the next hop of its prefixes, or to replace older ones. They cost one allocation. `source`: where
 /// the datagram came from. `reconfigure`: the client accepts Reconfigure and has its key.
+///
+/// Limitations: only the last answered message counts, so on a link served both directly and through a relay, a
+/// lease can lose its relay data and escape the port limits. If a client changes port, renews at the partner and
+/// changes back during a partition, the store keeps the wrong port until the next renewal.
 pub(super) fn extra_of(
     relay: Option<&RelayChain<'_>>,
     source: (Ipv6Addr, u16),

@@ -3,6 +3,10 @@
 //! Owns the check that the address is on the client's link or in a prefix delegated to the client, and the answer.
 //! [`Leases`] knows what is leased, and keeps the registrations. The answer only confirms that the message was heard;
 //! it promises nothing. Source: RFC 9686 §4.
+//!
+//! Limitations: a reserved address cannot be registered, even by its own host. A host identified only by its
+//! link-local address cannot register addresses in its reserved prefix. A direct registration keeps the relay data
+//! of an earlier relayed one.
 
 use super::context::Context;
 use super::plan::{Body, Plan};

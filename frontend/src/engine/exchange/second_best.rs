@@ -1,5 +1,5 @@
 //! Answers that are worse than what the partner, or another server of the link, may have
-//! (docs/design-service.md#ranges-and-free-addresses).
+//! (docs/design/failover.md#ranges-and-free-addresses).
 //!
 //! After a crash, and while the store is out of reach, a frontend gets no more ranges. It may then lack one of a client's
 //! leases, or have it only in a later pool, while its partner has a reserve.
@@ -118,6 +118,9 @@ pub(super) fn served(plan: &Plan) -> usize {
 }
 
 /// Whether a pool of this server is used up for one IA, and the client would lose no lease by going to another server.
+///
+/// Limitation: a router whose shard has no addresses left gets only a prefix if it already has a lease from this
+/// server, uses Rapid Commit, or no server has both.
 pub(super) fn may_change_server(cx: &Context<'_, '_>, leases: &Leases, plan: &Plan) -> bool {
     !cx.sole_server
         && plan.ias.iter().any(|ia| ia.refusal == Some(NoLease::Dry))

@@ -3,6 +3,9 @@
 //! Owns the choice between the two, and that two IAs are never offered the same lease. An Advertise records nothing
 //! (SV-303, SEC-03); its lifetimes obey R3 like those of a Reply (FO-411). It never says NotOnLink (SV-304): a hint
 //! that does not fit is ignored. Source: RFC 9915 §18.3.1, §18.3.9.
+//!
+//! Known issue, cause unknown: when 300 clients start within a second, one message may go unanswered until it is
+//! retransmitted. So may a Request that arrives just after a restart, for an offer made before it.
 
 use super::context::{Context, Prefixes};
 use super::fixed::{self, Giving};

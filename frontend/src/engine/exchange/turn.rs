@@ -1,5 +1,5 @@
 //! Who answers a message: which logical server of the link, and which of the server's two partners
-//! (docs/design-service.md#which-partner-answers, SV-133, FO-908, RFC 7031 §4.7).
+//! (docs/design/failover.md#which-partner-answers, SV-133, FO-908, RFC 7031 §4.7).
 //!
 //! The logical server follows from message and configuration alone. The Server ID names it if there is one. For a
 //! Rebind, the pools decide in which its leases lie. Otherwise clients are spread over the relationships of the link,
@@ -94,6 +94,10 @@ pub(super) fn choose_server(
 }
 
 /// The relationship that answers the first Solicit of a client.
+///
+/// Limitation: this ignores existing leases. A client that solicits after its pool moved to another relationship is
+/// offered a new lease, and the old one expires. Relationships do not exchange binding updates either, so a Rapid
+/// Commit client whose Elapsed Time is always large gets a lease from each.
 pub(super) fn first_server(topology: &Topology, link: LinkAt, client: &[u8]) -> Option<RelationshipAt> {
     topology.relationship_on(link, spread(client, topology.relationships_on(link)))
 }
@@ -183,6 +187,10 @@ pub(in crate::engine) struct Turn<'a> {
 
 /// Decides whether this frontend answers. The order of the checks: first the cases without a choice between partners,
 /// then whose turn it is, then the reasons to answer in the partner's place.
+///
+/// Limitation: this uses the partner's status when the message is read, not when it arrived. If the partner
+/// restarts in between, the message is deferred to a process that never received it, and the client must
+/// retransmit.
 pub(in crate::engine) fn decide(turn: &Turn<'_>) -> Answer {
     if turn.partner.is_none() {
         return Answer::Now(Cause::Standalone);

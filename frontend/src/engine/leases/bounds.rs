@@ -8,6 +8,8 @@
 //! release nothing. So such a lease does not count against the limit for its client, unless the present message names
 //! its IA. A share of the pool limits these leases instead. None of them is taken back early, since cloned machines
 //! share a DUID, and each may be using its own lease.
+//!
+//! A lease assigned while the store was unreachable may count as never renewed until its next renewal.
 
 use super::records::{ENDED_TIMES, LeaseUse, Record};
 use super::{IaRef, Leases, Wanted};

@@ -23,6 +23,8 @@ impl Leases {
         self.note_vacancy(lease.prefix, before);
     }
 
+    /// If the other client's lease arrives before ours is reported, the store never sees the conflict. It then
+    /// appears in `leasehold_frontend_conflicts_total` but not in `admin conflicts`.
     fn merge(&mut self, at: u32, lease: &Lease) {
         let Some(known) = self.records.confirm(at).filter(|known| *known <= lease.version) else { return };
         let is_same_client = self.records.binding_of(at) == Some(&lease.binding);

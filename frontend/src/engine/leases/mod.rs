@@ -4,7 +4,7 @@
 //! the session's one sequence of batches, and the time limits under which it may promise. It knows nothing of DHCPv6
 //! messages, of interfaces, or of who answers: [`super::exchange`] asks it.
 //!
-//! Which function keeps which of the rules R1 to R9: ARCHITECTURE.md#the-rules-and-where-they-live.
+//! Which function keeps which of the rules R1 to R9: ARCHITECTURE.md#where-the-rules-are-enforced.
 
 mod acceptors;
 mod adoption;

@@ -4,7 +4,7 @@
 //! keeps its first moment.
 //!
 //! - The store stamps the batch's log entry with cluster time S. So cluster time was at most S at the local time t0 of
-//!   the sending, and now it is at most S + (now - t0)(1 + rho) (docs/design.md#cluster-time). The tightest bound is
+//!   the sending, and now it is at most S + (now - t0)(1 + rho) (docs/design/safety.md#cluster-time). The tightest bound is
 //!   kept. Without any, nothing may be promised.
 //! - If the store extended the session, the autonomy deadline counts from t0. Past it, a lease can be promised only
 //!   until `acked_until`, without MCLT.

@@ -6,6 +6,9 @@
 //! [`TraceLog::tell`]; `exchange/traced` has the texts. Neither call affects how a message is answered. Bounds:
 //! [`EVENTS_MAX`] events in a round and [`EVENTS_PER_SEC`] in a second; further ones are only counted. An event never
 //! contains a secret (SEC-07).
+//!
+//! Traces omit messages dropped under overload, Replies discarded after a pause, and the replacement of a held
+//! message by a retransmission. Malformed messages match by source address only.
 
 mod seen;
 

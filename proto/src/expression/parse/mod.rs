@@ -196,9 +196,7 @@ impl Parser<'_> {
         }
         if !WORDS.split(' ').any(|known| known == word) && word != "sifelse" {
             let meant = did_you_mean(word, WORDS.split(' '));
-            return Err(
-                start.error(format!("unknown keyword `{word}` (strings need single quotes){meant}"))
-            );
+            return Err(start.error(format!("unknown keyword `{word}` (strings need single quotes){meant}")));
         }
         self.c.eat(word);
         self.c.expect("(")?;
@@ -226,8 +224,8 @@ impl Parser<'_> {
             }
             "member" => self.member(text, start),
             _ => {
-                let pattern =
-                    Pattern::new(text).map_err(|why| start.error(format!("invalid regular expression: {why}")))?;
+                let pattern = Pattern::new(text)
+                    .map_err(|why| start.error(format!("invalid regular expression: {why}")))?;
                 self.uses.size += PATTERN_SIZE + (pattern.states + text.len()) / 4;
                 compare(self.next_value()?, Comparison::Matches(pattern), start)
             }

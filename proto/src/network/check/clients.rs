@@ -41,7 +41,11 @@ pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
             c.fail(item, "preference", "must be from 0 to 255");
         }
         if class.limits.is_some_and(|limits| limits.leases_per_link.is_some()) {
-            c.fail(item, "limits", "`leases_per_link` counts all clients and cannot be set on a class; set it on the link");
+            c.fail(
+                item,
+                "limits",
+                "`leases_per_link` counts all clients and cannot be set on a class; set it on the link",
+            );
         }
         out.push(Class {
             name: class.name.clone(),

@@ -178,7 +178,9 @@ pub(in crate::network) fn misfit(network: &Network, link: &Link, prefix: Prefix)
         .into_iter()
         .any(|(bits, len)| Prefix::new(bits, len).is_ok_and(|special| special.overlaps(prefix)))
     {
-        return Some("includes link-local, multicast or loopback addresses, which cannot be leased".to_owned());
+        return Some(
+            "includes link-local, multicast or loopback addresses, which cannot be leased".to_owned(),
+        );
     }
     for pool in network.pools_at(prefix) {
         if pool.link != link.id {
@@ -206,7 +208,10 @@ pub(in crate::network) fn misfit(network: &Network, link: &Link, prefix: Prefix)
         let (covered, at) = network
             .on_link_in(prefix)
             .find(|(on_link, _)| !excluded.is_some_and(|part| part.contains(*on_link)))?;
-        return Some(format!("contains the on-link prefix {covered} of link `{}`, which cannot be delegated", at.name));
+        return Some(format!(
+            "contains the on-link prefix {covered} of link `{}`, which cannot be delegated",
+            at.name
+        ));
     }
     if link.prefixes.iter().any(|on_link| on_link.bits() == prefix.bits() && on_link.len_bits() < 127) {
         return Some("is the subnet-router anycast address of its link".to_owned());

@@ -29,7 +29,11 @@ pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
         }
         let selectors = link.selectors.iter().filter_map(|raw| selector(c, item, raw)).collect();
         if !link.interface_id.is_empty() {
-            c.fail(item, "interface_id", "uses the format of an older release; upgrade the tool that sent this configuration");
+            c.fail(
+                item,
+                "interface_id",
+                "uses the format of an older release; upgrade the tool that sent this configuration",
+            );
         }
         let options = options(c, item, link.options.as_ref());
         class_names(c, item, &link.classes);

@@ -242,9 +242,8 @@ fn number(id: u32, place: usize) -> u32 {
 fn check_size(c: &mut Checker, wire: &v1::Network) {
     let octets = wire.encoded_len();
     if octets > OCTETS_MAX {
-        let message = format!(
-            "is {octets} bytes after automatic settings are expanded; the limit is {OCTETS_MAX}"
-        );
+        let message =
+            format!("is {octets} bytes after automatic settings are expanded; the limit is {OCTETS_MAX}");
         c.fail(Item::Global, "network", message);
     }
     if wire.links.len() > LINKS_MAX {

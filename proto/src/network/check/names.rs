@@ -28,16 +28,16 @@ pub(super) fn check_names(
         }
     }
     if prefix.contains('.') || prefix.len() > PREFIX_LEN_MAX {
-        c.fail(item, "names.prefix", format!("must be at most {PREFIX_LEN_MAX} characters long and contain no dots"));
+        c.fail(
+            item,
+            "names.prefix",
+            format!("must be at most {PREFIX_LEN_MAX} characters long and contain no dots"),
+        );
     }
     if let Some(label) =
         said.forbidden.iter().find(|label| label.contains('.') || encode_name(label).is_err())
     {
-        c.fail(
-            item,
-            "names.forbidden",
-            format!("`{label}` is not a single DNS label, such as \"www\""),
-        );
+        c.fail(item, "names.forbidden", format!("`{label}` is not a single DNS label, such as \"www\""));
     }
     let names = Names { said: said.clone(), rule: rule(c, item, &said.rule, wire) };
     let (min, max) = names.ttl_bounds_secs();
@@ -84,7 +84,11 @@ pub(super) fn check_zones(c: &mut Checker, zones: &[v1::Zone]) {
         let has_port =
             |server: &String| server.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
         if servers.is_empty() || !servers.iter().all(has_port) {
-            c.fail(item, "servers", "must list the DNS servers that accept updates, such as [\"[2001:db8::53]:53\"]");
+            c.fail(
+                item,
+                "servers",
+                "must list the DNS servers that accept updates, such as [\"[2001:db8::53]:53\"]",
+            );
         }
         if !key.is_empty() && encode_name(key).is_err() {
             // The text is not repeated, since it may be the secret.

@@ -46,7 +46,8 @@ fn check_place(c: &mut Checker, (item, i): (Item, usize), before: &Options, valu
         c.fail_option(item, i, format!("only some instances of `{name}` are forced; force all or none"));
     }
     if !value.forced && !is_requestable(value.code) {
-        let message = format!("clients cannot request `{name}`, so it is never sent unless you list it in `force`");
+        let message =
+            format!("clients cannot request `{name}`, so it is never sent unless you list it in `force`");
         c.fail_option(item, i, message);
     }
 }

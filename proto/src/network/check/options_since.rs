@@ -14,7 +14,11 @@ pub(super) fn check(c: &mut Checker, wire: &v1::Network) {
     }
     let supplied = wire.relay_supplied.iter().filter_map(|code| u16::try_from(*code).ok());
     for (code, reserved) in supplied.filter_map(|code| Some((code, catalogue::reserved_since(code)?))) {
-        c.fail(Item::Global, "relay_supplied", format!("option {code} cannot be supplied by a relay: {}", reserved.what));
+        c.fail(
+            Item::Global,
+            "relay_supplied",
+            format!("option {code} cannot be supplied by a relay: {}", reserved.what),
+        );
     }
     // Definitions with errors are reported by another check.
     let dictionary = Dictionary::new(&wire.definitions).unwrap_or_default();

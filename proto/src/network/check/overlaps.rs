@@ -102,7 +102,8 @@ fn on_link<'l>(c: &mut Checker, links: &'l [Link]) -> Spans<(Prefix, &'l str)> {
             }
         }
         if let Some((prefix, (other, name))) = clash {
-            let message = format!("{prefix} overlaps {other} of link `{name}`; a prefix can belong to only one link");
+            let message =
+                format!("{prefix} overlaps {other} of link `{name}`; a prefix can belong to only one link");
             c.fail(Item::Link(i), "prefixes", message);
         }
         for prefix in own {

@@ -79,7 +79,10 @@ pub(super) fn check_pools(
             c.fail(
                 item,
                 "addresses",
-                format!("is not within a prefix of link `{}`, so clients could not use these addresses", link.name),
+                format!(
+                    "is not within a prefix of link `{}`, so clients could not use these addresses",
+                    link.name
+                ),
             );
         }
         options(c, item, p.options.as_ref());
@@ -197,7 +200,9 @@ fn check_exclude(c: &mut Checker, item: Item, p: &v1::Pool, kind: IaKind) {
     if exclude.length_bits > 128 {
         c.fail(item, "exclude_length", "must be at most 128");
     } else if exclude.subnet.checked_shr(subnet_bits).unwrap_or(0) != 0 {
-        let message = format!("must be less than 2^{subnet_bits}, the number of subnets of that length in a delegated prefix");
+        let message = format!(
+            "must be less than 2^{subnet_bits}, the number of subnets of that length in a delegated prefix"
+        );
         c.fail(item, "exclude_subnet", message);
     }
 }

@@ -57,7 +57,11 @@ pub(super) fn check_relationships(c: &mut Checker, wire: &v1::Network) -> (Vec<R
             0
         });
         if !r.server_duid.is_empty() && !duids.insert(&r.server_duid) {
-            c.fail(item, "server_duid", "already used by another relationship; each needs a unique server DUID");
+            c.fail(
+                item,
+                "server_duid",
+                "already used by another relationship; each needs a unique server DUID",
+            );
         }
         // A file that was not applied yet has no server DUID. The store makes one and then checks again.
         let duid_octets: &[u8] = if r.server_duid.is_empty() { &[0, 4, 0] } else { &r.server_duid };

@@ -106,13 +106,7 @@ fn sv_203_codes_that_clients_may_not_ask_for() {
 fn sv_113_data_that_never_fits_is_refused() {
     let dictionary = Dictionary::default();
     assert!(dictionary.check(250, &[0; DATA_LEN_MAX]).is_ok());
-    assert!(
-        dictionary
-            .check(250, &[0; DATA_LEN_MAX + 1])
-            .unwrap_err()
-            .message
-            .contains("fit in a response")
-    );
+    assert!(dictionary.check(250, &[0; DATA_LEN_MAX + 1]).unwrap_err().message.contains("fit in a response"));
 }
 
 #[test]

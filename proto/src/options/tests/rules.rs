@@ -87,9 +87,7 @@ fn op_02_service_parameters_that_clients_refuse_are_refused() {
     let alpn = || ("alpn", texts(["h2", "dot"]));
     assert_eq!(said(table([alpn(), ("9", text("0x01")), ("10", text("0x02"))])), Ok(()));
     let hint = |key: &str, family: &str| {
-        format!(
-            "item 2: parameters: {key}: {family} is not allowed here; use `addresses` (RFC 9463)"
-        )
+        format!("item 2: parameters: {key}: {family} is not allowed here; use `addresses` (RFC 9463)")
     };
     assert_eq!(said(table([alpn(), ("4", text("0xc0000201"))])), Err(hint("4", "ipv4hint")));
     assert_eq!(said(table([("6", text("0x01"))])), Err(hint("6", "ipv6hint")));

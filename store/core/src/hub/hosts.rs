@@ -69,8 +69,7 @@ impl Hub {
     }
 
     pub(super) fn send_older_release_away(&mut self, id: ConnectionId) {
-        let detail =
-            "the cluster has host reservations that this frontend's release does not support: upgrade the \
+        let detail = "the cluster has host reservations that this frontend's release does not support: upgrade the \
              frontend";
         self.refuse(id, RefusalReason::Forbidden, detail);
     }

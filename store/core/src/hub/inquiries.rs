@@ -8,6 +8,9 @@
 //! that batch is committed. The commit proves that this node still led when it was asked (FO-905). By then the asker
 //! has also been sent everything on which the judgement rests. If nobody can answer now, the hub sends no answer: the
 //! asker does not wait for long.
+//!
+//! Inquiries go through the store because a relay may reach only one partner. They are encoded as lookups so that
+//! older releases can parse them; with such a release on the path, the client gets no response.
 
 use super::connection::Connection;
 use super::{ConnectionId, Hub, HubOutput, Token};

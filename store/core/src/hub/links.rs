@@ -180,6 +180,9 @@ impl Links {
     }
 
     /// Takes a partner's report of clients of this frontend that stayed unanswered on a link.
+    ///
+    /// Limitation: reports are per link, not per relationship. If the reporter has several partners on the link,
+    /// only those that receive no traffic there are marked.
     pub(super) fn accuse(&mut self, frontend: &FrontendId, link: LinkId, unanswered: u64, now: LocalTime) {
         let judgement = self.judged.entry((frontend.clone(), link)).or_default();
         judgement.slide(now);

@@ -1,5 +1,5 @@
 //! Whether the leader hears a frontend. The judgement may be wrong: it decides who answers, never who may have an
-//! address (docs/design-service.md#whether-a-frontend-serves).
+//! address (docs/design/failover.md#failure-detection).
 //!
 //! Owns: one judgement for each frontend, and the moment until which it holds. Does not know: connections and sessions.
 //! Invariant: only this module changes a judgement. Each change sets `flipped`, until the frontends are told of it.

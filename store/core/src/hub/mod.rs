@@ -6,7 +6,7 @@
 //! connections, every entry that this node applied, outcomes of the commands it proposed, time. Outputs: [`HubOutput`],
 //! taken by [`Hub::drain`]: messages, connections to close, commands to propose.
 //!
-//! Invariants (docs/design.md#order):
+//! Invariants (docs/design/safety.md#message-ordering):
 //! - A session is sent each entry that concerns it once, in the order of the log. Nothing is left out between
 //!   `Welcome::index` and the entry that it was sent last.
 //! - A record in a load is never older than an entry that was sent before it.
@@ -77,7 +77,7 @@ pub struct HubSettings {
 }
 
 impl Default for HubSettings {
-    /// Lost after 1 s (docs/design-service.md#whether-a-frontend-serves); some 50 MB of history; pieces of about 64 KB.
+    /// Lost after 1 s (docs/design/failover.md#failure-detection); some 50 MB of history; pieces of about 64 KB.
     fn default() -> Self {
         Self {
             liveness_lost_after: Duration::from_secs(1),

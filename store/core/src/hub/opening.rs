@@ -40,8 +40,7 @@ impl Hub {
             return;
         }
         if hello.resume_epoch.incarnation() < machine.newest_epoch().incarnation() {
-            let detail =
-                format!("session {} was opened before the cluster was restored", hello.resume_epoch);
+            let detail = format!("session {} was opened before the cluster was restored", hello.resume_epoch);
             self.refuse(id, RefusalReason::UnknownSession, &detail);
             return;
         }
@@ -49,13 +48,18 @@ impl Hub {
             // The frontend has read further in the log than this node. So another node leads, even if this one believes
             // that it does. An answer from here would make the frontend forget what was acknowledged to it meanwhile
             // (FO-905).
-            self.refuse(id, RefusalReason::NotLeader, "this node is behind the session: another node is the leader");
+            self.refuse(
+                id,
+                RefusalReason::NotLeader,
+                "this node is behind the session: another node is the leader",
+            );
             return;
         }
         match machine.session(hello.resume_epoch) {
             None => self.refuse_shut_out(id, hello.resume_epoch, machine),
             Some(session) if session.frontend != frontend => {
-                let detail = format!("session {} belongs to frontend `{}`", hello.resume_epoch, session.frontend);
+                let detail =
+                    format!("session {} belongs to frontend `{}`", hello.resume_epoch, session.frontend);
                 self.refuse(id, RefusalReason::Forbidden, &detail);
             }
             Some(_) => {
@@ -261,11 +265,7 @@ impl Hub {
             ToStore::Inquire(inquiry) => self.inquire(id, inquiry),
             ToStore::Denied(inquiry) => self.denied(id, inquiry, machine),
             ToStore::Batch(_) | ToStore::Heartbeat(_) | ToStore::Hello(_) => {
-                self.refuse(
-                    id,
-                    RefusalReason::Protocol,
-                    "the message belongs to a different session",
-                );
+                self.refuse(id, RefusalReason::Protocol, "the message belongs to a different session");
             }
         }
     }

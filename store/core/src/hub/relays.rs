@@ -1,5 +1,5 @@
 //! Which relays each frontend hears, by its last heartbeat, and when its partners are told
-//! (docs/design-service.md#which-partner-answers).
+//! (docs/design/failover.md#which-partner-answers).
 //!
 //! Owns one bounded list for each frontend. Does not know who is told.
 //!

@@ -1,4 +1,4 @@
-//! Refuses sessions that are shut out or forgotten (docs/design.md#a-session-that-is-shut-out).
+//! Refuses sessions that are shut out or forgotten (docs/design/safety.md#eviction).
 
 use super::connection::Proposal;
 use super::{ConnectionId, Hub};
@@ -9,17 +9,21 @@ use leasehold_proto::words::Epoch;
 impl Hub {
     /// Refuses a session that must not read what is acknowledged from now on. Its process must not open a new one while
     /// that would take the name from another.
+    ///
+    /// Limitation: an evicted process does not take its name back when its successor exits, and keeps answering
+    /// Confirm and Information-request from its old configuration. A process that never learned it was superseded
+    /// opens a new session; after a restore, that supersedes its successor.
     pub(super) fn refuse_shut_out(&mut self, id: ConnectionId, epoch: Epoch, machine: &Machine) {
         let Some(connection) = self.connections.get(&id) else { return };
         let is_successor =
             |s: &SessionView| s.current && s.frontend == connection.frontend && s.epoch > epoch;
         // A delayed Hello opens a session that no process uses. It never sends a batch.
         if machine.sessions().any(|s| is_successor(&s) && s.applied_sequence.0 > 0 && !has_ended(&s)) {
-            let detail =
-                "a newer process is running under this frontend's name: stop one of the two";
+            let detail = "a newer process is running under this frontend's name: stop one of the two";
             self.refuse(id, RefusalReason::Superseded, detail);
         } else {
-            let detail = format!("session {epoch} is unknown: it has fully expired or belongs to another cluster");
+            let detail =
+                format!("session {epoch} is unknown: it has fully expired or belongs to another cluster");
             self.refuse(id, RefusalReason::UnknownSession, &detail);
         }
     }

@@ -1,4 +1,4 @@
-//! The leader's cluster clock (docs/design.md#cluster-time): how cluster time goes on while one node leads.
+//! The leader's cluster clock (docs/design/safety.md#cluster-time): how cluster time goes on while one node leads.
 
 use leasehold_proto::time::{ClusterTime, LocalTime};
 

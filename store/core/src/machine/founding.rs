@@ -121,6 +121,9 @@ impl Machine {
     }
 
     /// Founds the cluster from the rows taken. Builds the indexes, and sets the time from which ranges are granted.
+    ///
+    /// Limitation: two clusters restored from one export share an incarnation. A frontend that used the first may
+    /// mistake the second for a lagging node, and must be restarted.
     fn end_restoring(&mut self, how: Restored) {
         self.restoring = false;
         self.allowances.detach();
@@ -140,7 +143,7 @@ impl Machine {
     }
 
     /// When everything that an old session may have promised is over, whether it told the store or not
-    /// (docs/design-changes.md#after-a-restore).
+    /// (docs/design/safety.md#after-a-restore).
     fn old_promises_over(&self) -> ClusterTime {
         let over = self.pools.values().map(|state| {
             let valid = state.pool.valid_bounds.1.span();

@@ -1,5 +1,5 @@
 //! What the frontends of a lost cluster hand over to the one that was founded from its export
-//! (docs/design-changes.md#frontends-hand-over-what-they-know).
+//! (docs/design/safety.md#handover-from-running-frontends).
 //!
 //! A session that still runs knows all that it has promised. A session that is gone gave new leases only from its own
 //! ranges (R1). So once every frontend has handed over, each address that may be in use has a record or lies in a range

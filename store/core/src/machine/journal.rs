@@ -1,5 +1,8 @@
 //! The journal: the latest events that leaders saw and operators caused. The machine numbers and keeps them, and decides
 //! nothing by them.
+//!
+//! Events are replicated because operators need them most just after a leader fails. After a restore, numbering
+//! continues from the backup, so a reader that resumes from a later number skips events.
 
 use super::{Machine, Outcome};
 use leasehold_proto::v1::EventRow;

@@ -4,7 +4,7 @@
 //! an outcome for each command, events for sessions, and the rows that changed. It knows no clock, entropy, sockets,
 //! disks or Raft, iterates no hash map, and gives the same outputs for the same inputs on every node.
 //!
-//! Which function keeps which of the rules R1 to R10: ARCHITECTURE.md#the-rules-and-where-they-live.
+//! Which function keeps which of the rules R1 to R10: ARCHITECTURE.md#where-the-rules-are-enforced.
 //!
 //! The work of one apply is bounded: it does at most [`STEP_MAX`] of the changes that are due. The next command does
 //! more.

@@ -120,7 +120,9 @@ pub enum DeclareRefusal {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NetworkRefusal {
     /// Another change of the configuration came first.
-    #[error("the configuration is at version {current}, not {expected}: fetch it again and repeat the change")]
+    #[error(
+        "the configuration is at version {current}, not {expected}: fetch it again and repeat the change"
+    )]
     Version {
         /// Version expected by the caller.
         expected: u64,

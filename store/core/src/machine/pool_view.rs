@@ -2,6 +2,9 @@
 //!
 //! Reads counts that are updated with each change of a record. It walks neither leases nor ranges, except in small
 //! pools and in those that were made smaller, so it may run while the caller holds the lock. Changes nothing.
+//!
+//! Limitation: after a pool is reshaped, its closed ranges count under the retired generation, so the new
+//! generation's totals do not add up.
 
 use super::Machine;
 use super::network::PoolState;

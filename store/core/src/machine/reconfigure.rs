@@ -35,6 +35,9 @@ pub enum ReconfigureRefusal {
 impl Machine {
     /// Stores a secret if there is none yet. A stored one is never replaced, because clients have keys that were
     /// derived from it.
+    ///
+    /// Rotation would require keeping both secrets and recording in each lease which one applies, because a client
+    /// that only renews never receives a new key.
     pub(super) fn keep_secret(&mut self, secret: &ReconfigureSecret, out: &mut Applied) -> Outcome {
         if self.cluster.is_none() {
             return Outcome::NotFounded;

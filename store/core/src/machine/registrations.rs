@@ -11,6 +11,10 @@
 //! registered. If a frontend gave a lease before it was told of a registration, the registration ends. But a client may
 //! register addresses in the prefix that is delegated to it.
 //! Invariant: no registered address lies in a lease that is not free, except in its own client's prefix.
+//!
+//! A reservation overrides a registration, or any client could block a host. The registration is left to expire, so
+//! the history shows both clients. Limitation: when a relationship gets its first pool on a link, its frontends
+//! learn of existing registrations only at their next load, and may lease those addresses until then.
 
 use super::Machine;
 use super::command::FORMAT_AS_REGISTERED;

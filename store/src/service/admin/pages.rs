@@ -82,7 +82,11 @@ impl Lists {
 
     /// The number of the list that a token names, the list, and the place in it.
     fn find(&self, token: &[u8]) -> Result<(u64, Arc<List>, usize), Status> {
-        let bad = || Status::invalid_argument("invalid `page_token`: pass the `next_page_token` of the previous response");
+        let bad = || {
+            Status::invalid_argument(
+                "invalid `page_token`: pass the `next_page_token` of the previous response",
+            )
+        };
         let (id, from) = token.split_first_chunk().ok_or_else(bad)?;
         let (id, from) = (u64::from_be_bytes(*id), u64::from_be_bytes(from.try_into().map_err(|_| bad())?));
         let mut all = self.all();

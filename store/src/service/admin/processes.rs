@@ -35,9 +35,15 @@ pub(super) fn heard(replica: &Replica, mut nodes: Processes, own: &str) -> Vec<H
 pub(super) fn warnings(replica: &Replica, nodes: &Processes) -> Vec<Warning> {
     let frontends = frontends_heard(replica);
     let all = nodes.iter().chain(&frontends);
-    let problems =
-        all.flat_map(|(name, process)| process.coded_problems.iter().map(move |p| Warning { code: p.code, subject: name.clone(), text: format!("{name}: {}", p.text) }));
-    let mixed = mixed_releases(nodes, &frontends).map(|text| Warning::new(WarningCode::UpgradeIncomplete, text));
+    let problems = all.flat_map(|(name, process)| {
+        process.coded_problems.iter().map(move |p| Warning {
+            code: p.code,
+            subject: name.clone(),
+            text: format!("{name}: {}", p.text),
+        })
+    });
+    let mixed =
+        mixed_releases(nodes, &frontends).map(|text| Warning::new(WarningCode::UpgradeIncomplete, text));
     problems.chain(mixed).collect()
 }
 

@@ -34,8 +34,9 @@ impl AdminService {
         request: &v1::ReconfigureRequest,
         by: &str,
     ) -> Result<v1::ReconfigureAnswer, Status> {
-        let message = ReconfigureMessage::try_from(request.message)
-            .map_err(|_| Status::invalid_argument("the message type must be renew, rebind or information-request"))?;
+        let message = ReconfigureMessage::try_from(request.message).map_err(|_| {
+            Status::invalid_argument("the message type must be renew, rebind or information-request")
+        })?;
         self.lead(words::no_quorum).await?;
         let (whom, subject) = self.whom(request)?;
         let mut filter = v1::ListLeasesRequest { state: v1::LeaseState::Active.into(), ..Default::default() };

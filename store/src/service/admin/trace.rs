@@ -6,8 +6,8 @@
 use super::super::replica::lock;
 use super::super::traces::Tracing;
 use super::{AdminService, words};
-use leasehold_proto::unavailable::Unavailable;
 use leasehold_proto::trace::TracedClient;
+use leasehold_proto::unavailable::Unavailable;
 use leasehold_proto::v1;
 use leasehold_store_core::hub::TraceRefusal;
 use std::sync::Arc;
@@ -37,7 +37,9 @@ impl AdminService {
                 // It led a moment ago.
                 TraceRefusal::NotLeading => match self.node.metrics().borrow().leader.as_ref() {
                     Some(leader) => words::not_leader(leader),
-                    None => Unavailable::Election.status("no store node leads the cluster: try again in a second"),
+                    None => {
+                        Unavailable::Election.status("no store node leads the cluster: try again in a second")
+                    }
                 },
                 TraceRefusal::TooMany => Status::resource_exhausted(refusal.to_string()),
             })?;

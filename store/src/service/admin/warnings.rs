@@ -56,7 +56,10 @@ pub(in crate::service) fn all(
             let links = network.links.iter().map(|link| link.name.as_str()).collect();
             warnings.extend(coded(WarningCode::UnknownLink, unknown_links(replica, &links)));
         }
-        warnings.extend(coded(WarningCode::UpgradeIncomplete, (!older.is_empty()).then(|| words::older_members(older))));
+        warnings.extend(coded(
+            WarningCode::UpgradeIncomplete,
+            (!older.is_empty()).then(|| words::older_members(older)),
+        ));
     }
     warnings.extend(processes::warnings(replica, nodes));
     warnings

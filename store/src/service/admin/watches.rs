@@ -81,9 +81,7 @@ impl AdminService {
 
 fn events_after(replica: &Replica, after: v1::EventPosition) -> Result<v1::EventPiece, Status> {
     if after.incarnation != replica.revision().incarnation {
-        return Err(Status::out_of_range(
-            "the cluster has been restored: restart the watch",
-        ));
+        return Err(Status::out_of_range("the cluster has been restored: restart the watch"));
     }
     let events: Vec<_> =
         replica.machine.events_after(after.number).take(PIECE_EVENTS).map(event_info).collect();

@@ -108,7 +108,8 @@ pub(super) fn older_members(names: &[String]) -> String {
 
 /// The node is stopping.
 pub(super) fn stopped(reason: &str) -> Status {
-    Unavailable::OutcomeUnknown.status(format!("requests are refused while this store node stops ({reason}): try another node"))
+    Unavailable::OutcomeUnknown
+        .status(format!("requests are refused while this store node stops ({reason}): try another node"))
 }
 
 /// The most names that are listed when a name is not found.
@@ -120,7 +121,10 @@ pub(super) fn unknown<'n>(kind: &str, name: &str, known: impl Iterator<Item = &'
     let is_part = |other: &&&str| **other != name && super::view::is_meant(other, name);
     let parts: Vec<&str> = known.iter().filter(is_part).copied().collect();
     if !parts.is_empty() {
-        return Status::not_found(format!("`{name}` is split into shards: specify one of {}", listed(&parts)));
+        return Status::not_found(format!(
+            "`{name}` is split into shards: specify one of {}",
+            listed(&parts)
+        ));
     }
     let known: Vec<&str> = known.into_iter().collect();
     Status::not_found(match known.is_empty() {
@@ -152,13 +156,17 @@ pub(super) fn no_version(wanted: u64, in_force: u64, kept: impl DoubleEndedItera
     let before = kept.iter().rev().find(|number| **number < wanted);
     match (before, kept.first()) {
         _ if wanted > in_force => {
-            format!("there is no version {wanted} of the network configuration: the current version is {in_force}")
+            format!(
+                "there is no version {wanted} of the network configuration: the current version is {in_force}"
+            )
         }
-        (Some(before), _) => format!(
-            "version {wanted} was created automatically by [auto]: use version {before}"
-        ),
+        (Some(before), _) => {
+            format!("version {wanted} was created automatically by [auto]: use version {before}")
+        }
         (None, Some(first)) => {
-            format!("version {wanted} of the network configuration is no longer retained: the oldest is {first}")
+            format!(
+                "version {wanted} of the network configuration is no longer retained: the oldest is {first}"
+            )
         }
         (None, None) => {
             "earlier network versions are retained only once all store nodes run this release".to_owned()
@@ -169,9 +177,9 @@ pub(super) fn no_version(wanted: u64, in_force: u64, kept: impl DoubleEndedItera
 /// An outcome that does not match the command.
 pub(super) fn unexpected(outcome: &Outcome) -> Status {
     match outcome {
-        Outcome::NotFounded | Outcome::RestoringUnfinished => Status::unavailable(
-            "the cluster is still bootstrapping: try again",
-        ),
+        Outcome::NotFounded | Outcome::RestoringUnfinished => {
+            Status::unavailable("the cluster is still bootstrapping: try again")
+        }
         _ => Status::internal(
             "unexpected result from the store: check that all store nodes run the same release",
         ),
@@ -224,7 +232,10 @@ mod tests {
     #[test]
     fn who_is_missing_is_named() {
         let alone = no_quorum(&metrics(NodeRole::Leader, &[None, Some(40), None]));
-        assert_eq!(alone.message(), "no quorum: 1 of 3 store nodes is reachable, 2 are needed; missing: store-2, store-3");
+        assert_eq!(
+            alone.message(),
+            "no quorum: 1 of 3 store nodes is reachable, 2 are needed; missing: store-2, store-3"
+        );
         let mut follower = metrics(NodeRole::Follower, &[None, None, None]);
         follower.unreached = ["store-2".to_owned(), "store-3".to_owned()].into();
         assert_eq!(no_quorum(&follower).message(), alone.message(), "whoever led before");

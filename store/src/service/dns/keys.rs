@@ -9,8 +9,7 @@ use std::path::{Path, PathBuf};
 /// By how much the clocks of a store node and a DNS server may differ. Source: RFC 8945 §10.
 const FUDGE_SECS: u16 = 300;
 const FILE_LEN_MAX: u64 = 1 << 20;
-const FORM: &str =
-    "expected the format of `tsig-keygen NAME`: key \"NAME\" { algorithm hmac-sha256; secret \"BASE64\"; \
+const FORM: &str = "expected the format of `tsig-keygen NAME`: key \"NAME\" { algorithm hmac-sha256; secret \"BASE64\"; \
      };";
 
 /// Why the keys cannot be read.
@@ -81,13 +80,7 @@ impl Keys {
                 .and_then(|name| TSigner::new(secret, algorithm, name, FUDGE_SECS).ok());
             if keys
                 .0
-                .insert(
-                    name,
-                    signer.ok_or((
-                        line,
-                        "the key name must be a domain name in straight quotes",
-                    ))?,
-                )
+                .insert(name, signer.ok_or((line, "the key name must be a domain name in straight quotes"))?)
                 .is_some()
             {
                 return Err((line, "an earlier key has the same name"));

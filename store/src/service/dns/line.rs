@@ -125,9 +125,8 @@ impl Server for Line {
                 "the response is signed with an invalid timestamp"
             }
             _ if verifier.is_some_and(|mut verifier| verifier.verify(&octets).is_err()) => {
-                return Err(
-                    self.problem(format!("the response ({}) is not signed with the key", answer.response_code))
-                );
+                return Err(self
+                    .problem(format!("the response ({}) is not signed with the key", answer.response_code)));
             }
             (None, code) => return Ok(code),
         };

@@ -2,6 +2,9 @@
 //!
 //! Does not decide which names there are. Updates of one name or one address are sent one after the other, and the next
 //! only once the last result is committed. A zone whose servers are slow or away holds up no other.
+//!
+//! Limitations: RFC 2136 has no fencing, so an update from a stalled leader can overwrite its successor's. A
+//! rename's AAAA update can wait up to 5 s behind a PTR update to an unreachable server.
 
 mod keys;
 mod line;
@@ -199,9 +202,9 @@ impl Term<'_> {
             Line { zone: name, server, signer: None, stream, leads_until: self.leads_until.clone() };
         self.under_way.push(Box::pin(async move {
             let outcome = match signer {
-                _ if line.server.is_empty() => {
-                    Ok(Verdict::Refused("the zone has been removed from the network configuration".to_owned()))
-                }
+                _ if line.server.is_empty() => Ok(Verdict::Refused(
+                    "the zone has been removed from the network configuration".to_owned(),
+                )),
                 Err(why) => Err(Problem::OfZone(why)),
                 Ok(signer) => {
                     line.signer = signer;
@@ -267,7 +270,9 @@ impl Term<'_> {
         }
         let trouble = match &verdict {
             Verdict::Done => None,
-            Verdict::Taken => Some(("name conflict", "the name belongs to another client or was added manually")),
+            Verdict::Taken => {
+                Some(("name conflict", "the name belongs to another client or was added manually"))
+            }
             Verdict::Refused(why) => Some(("update refused", why.as_str())),
         };
         if let Some((what, why)) = trouble.filter(|(what, _)| zone.may_tell(what, now)) {

@@ -69,11 +69,7 @@ pub(super) async fn carry_out<S: Server>(job: &NameJob, server: &mut S) -> Resul
         [fqdn, &reverse_name(job.address, 32)].map(|name| Name::from_ascii(format!("{name}.")))
     else {
         // Nothing was ever added under such a name.
-        return Ok(if removing {
-            Verdict::Done
-        } else {
-            Verdict::Refused("invalid domain name".to_owned())
-        });
+        return Ok(if removing { Verdict::Done } else { Verdict::Refused("invalid domain name".to_owned()) });
     };
     let owner = RData::Unknown { code: DHCID, rdata: NULL::with(dhcid(&job.row.duid, &job.row.fqdn)) };
     match (job.is_reverse, removing) {

@@ -31,8 +31,7 @@ impl Draft {
             found => found.is_ok(),
         };
         if is_other {
-            let detail =
-                "the file exists and is not a readable backup: choose another name".to_owned();
+            let detail = "the file exists and is not a readable backup: choose another name".to_owned();
             return Err(ExportError::Damaged { path: meant.to_owned(), detail });
         }
         Self::begin(meant)

@@ -56,10 +56,10 @@ pub(in crate::service) fn header_of(first_row: &[u8]) -> Option<v1::ExportHeader
 }
 
 pub(super) fn parse(bytes: &[u8]) -> Result<Export, String> {
-    let rest = bytes
-        .strip_prefix(MAGIC)
-        .ok_or("not a backup or export: use a file written by `leasehold admin backup` or `leasehold \
-         store-export`")?;
+    let rest = bytes.strip_prefix(MAGIC).ok_or(
+        "not a backup or export: use a file written by `leasehold admin backup` or `leasehold \
+         store-export`",
+    )?;
     let (format, _) = rest.split_first_chunk::<4>().ok_or("the file is truncated")?;
     let format = u32::from_be_bytes(*format);
     if format != FORMAT {

@@ -9,8 +9,8 @@ mod words;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use leasehold_proto::unavailable::Unavailable;
 use leasehold_proto::identity::{Role, check_name};
+use leasehold_proto::unavailable::Unavailable;
 use leasehold_proto::v1::members_server::Members;
 use leasehold_proto::{tls, v1};
 use tonic::{Request, Response, Status};
@@ -96,7 +96,10 @@ impl MembersService {
                 result => call.end(result),
             }
         });
-        step.await.map_err(|_| Unavailable::OutcomeUnknown.status("requests are refused while this store node stops: try another node"))?
+        step.await.map_err(|_| {
+            Unavailable::OutcomeUnknown
+                .status("requests are refused while this store node stops: try another node")
+        })?
     }
 
     async fn step(&self, change: &Change, dry_run: bool, by: &str) -> Result<v1::MemberChange, Status> {

@@ -34,19 +34,22 @@ pub(super) fn warnings(nodes: &[v1::StoreNodeInfo]) -> Vec<String> {
     let (learners, voters): (Vec<_>, Vec<_>) = nodes.iter().partition(|node| node.role == "learner");
     let mut warnings = Vec::new();
     match voters.len() {
-        1 => warnings.push("the store has one voter and cannot tolerate a failure: add two more nodes".to_owned()),
-        2 => warnings.push("the store has two voters and loses quorum if either fails: add a third".to_owned()),
-        count if count % 2 == 0 => warnings.push(format!(
-            "{count} voters tolerate no more failures than {}: add or remove one",
-            count - 1
-        )),
+        1 => warnings
+            .push("the store has one voter and cannot tolerate a failure: add two more nodes".to_owned()),
+        2 => {
+            warnings.push("the store has two voters and loses quorum if either fails: add a third".to_owned())
+        }
+        count if count % 2 == 0 => warnings
+            .push(format!("{count} voters tolerate no more failures than {}: add or remove one", count - 1)),
         _ => {}
     }
     let silent = voters.iter().filter(|node| !node.reachable);
     warnings.extend(silent.map(|node| format!("{} is unreachable", node.name)));
     warnings.extend(learners.iter().map(|v1::StoreNodeInfo { name, .. }| {
-        format!("{name} is a learner and does not count towards quorum: run `leasehold admin nodes promote \
-         {name}` to make it a voter")
+        format!(
+            "{name} is a learner and does not count towards quorum: run `leasehold admin nodes promote \
+         {name}` to make it a voter"
+        )
     }));
     warnings
 }

@@ -35,7 +35,7 @@ impl Leases {
         Rules { config: &self.config, milestones: &self.milestones }
     }
 
-    /// Safety (docs/design.md#what-the-rules-guarantee), checked one step ahead: no promise that could be made now,
+    /// Safety (docs/design/safety.md#guarantees-and-assumptions), checked one step ahead: no promise that could be made now,
     /// even beyond the limit on promises, would give an address to a second client. So the last promise needs no
     /// states of its own.
     fn no_promise_would_make_two_holders(&self, world: &World) -> bool {

@@ -4,7 +4,7 @@
 //! All spans are ticks of abstract time, and all limits are counts. A run explores everything that can happen within
 //! them.
 
-/// The mechanism of the rules (docs/design.md) that is removed. Nothing else changes.
+/// The mechanism of the rules (docs/design/safety.md) that is removed. Nothing else changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sabotage {
     /// No mechanism is removed.

@@ -1,4 +1,4 @@
-//! The model checker: the rules of docs/design.md as a small world, explored exhaustively within limits.
+//! The model checker: the rules of docs/design/safety.md as a small world, explored exhaustively within limits.
 //!
 //! The world has two frontends, two clients, one or two addresses, and abstract integer time. It does not run the
 //! production code. It has the rules written down a second time, so that one rule can be removed ([`Sabotage`]) and

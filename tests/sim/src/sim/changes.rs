@@ -1,6 +1,6 @@
 //! Changes that operators make to the network configuration, one at a time.
 //!
-//! A changed configuration is consistent. All changes of docs/design-changes.md#changes-of-the-configuration occur
+//! A changed configuration is consistent. All changes of docs/design/safety.md#configuration-changes occur
 //! here: pools are removed, cut anew, grown at either end, shrunk, renamed, closed and moved, spans are raised and lowered,
 //! partners are swapped and replaced, and `[auto]` gets other frontends and another number of shards.
 

@@ -7,7 +7,7 @@
 //! are not modelled, since the cores never see one; the engine is told when its clocks have moved apart. A [`Plan`] is
 //! drawn from a seed, and its run gives a [`Report`], or a [`Failure`] with the trace that led to it. The same seed
 //! gives the same run. At every step the run is judged by what Replies promised:
-//! docs/design.md#what-the-rules-guarantee.
+//! docs/design/safety.md#guarantees-and-assumptions.
 
 mod changes;
 mod claims;

@@ -2,7 +2,7 @@
 //!
 //! It does not know the state of frontends and store. It knows only which leases clients accepted, gave up, and said
 //! that they use, and which process gave them. At no moment may two clients hold unexpired leases on the same address
-//! or on overlapping prefixes (docs/design.md#what-the-rules-guarantee). A holding begins only when a Reply is
+//! or on overlapping prefixes (docs/design/safety.md#guarantees-and-assumptions). A holding begins only when a Reply is
 //! accepted, so checking at these moments covers every moment.
 
 use super::clock::Nanos;

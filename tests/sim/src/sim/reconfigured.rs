@@ -7,7 +7,7 @@
 //! SV-404). Checks also that replay values rise in the order in which orders were given: a Reply has a higher value
 //! than every order that its frontend had read, and an order a higher one than everything before it (SV-405). If there
 //! was no order between two Replies, the later one may have a lower value, because cluster time stood still or the
-//! store answered late (docs/known-gaps.md). Then the client ignores it.
+//! store answered late (see `replay_of_key`). Then the client ignores it.
 
 use super::client::Doing;
 use super::plan::Flavour;
@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How far a frontend's clock may be ahead of the store's without an order failing to reach a client
-/// (docs/design-service.md#reconfigure-keys).
+/// (half of `ORDER_STEP_MS`).
 const AHEAD_MAX: Duration = Duration::from_secs(35 * 60);
 /// How far a frontend's clock may be behind, because of an unnoticed pause or because the Reply was computed earlier.
 const BEHIND_MAX: Duration = Duration::from_secs(60);

@@ -62,7 +62,7 @@ impl fmt::Display for Report {
 /// The kind of a violation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// Two clients had one address: docs/design.md#what-the-rules-guarantee.
+    /// Two clients had one address: docs/design/safety.md#guarantees-and-assumptions.
     Safety,
     /// A client that kept renewing lost its lease, or got none where there was room.
     Stability,

@@ -18,7 +18,7 @@ use crate::netns::Node;
 const NEW_MAX: Duration = Duration::from_secs(10);
 /// The wait for an extension while a frontend can give it: one Renew is lost, and sent again after some ten seconds.
 const RENEWAL_MAX: Duration = Duration::from_secs(13);
-/// When a frontend is silenced, its partner answers what was left to it in the last two seconds (docs/known-gaps.md).
+/// When a frontend is silenced, its partner answers what was left to it in the last two seconds (docs/design/failover.md).
 /// So the clients of this time may have two leases.
 const UNNOTICED_SECS: u64 = 2;
 

@@ -1,4 +1,4 @@
-//! Every call of the manual's table is made by the command that stands beside it.
+//! Checks that each command in `commands.md` sends the RPC listed with it.
 
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
@@ -26,10 +26,8 @@ fn log(cluster: &LocalCluster) -> String {
 
 #[test]
 fn every_call_has_a_command_that_makes_it() {
-    let (commands, roles) = (
-        rows(include_str!("../../../../docs/api.md")),
-        rows(include_str!("../../../../docs/operations/roles.md")),
-    );
+    let (commands, roles) =
+        (rows(include_str!("commands.md")), rows(include_str!("../../../../docs/guides/certificates.md")));
     // Another test holds the table of roles against the program.
     assert_eq!(commands.keys().collect::<Vec<_>>(), roles.keys().collect::<Vec<_>>());
     let (mut cluster, folder) = lay_out(1, &["fe-a", "fe-b"]);

@@ -19,7 +19,7 @@ fn faults_of_the_files_of_a_node_are_found() {
     assert!(is_ok());
 
     fs::set_permissions(certs.join("store-store-1.key"), fs::Permissions::from_mode(0o644)).unwrap();
-    let remedy = expect_found("everybody can read a key", ("certificates", "can be read by everyone"), look);
+    let remedy = expect_found("everybody can read a key", ("certificates", "is world-readable"), look);
     let words = command_in(&remedy);
     assert!(Command::new(words[0]).args(&words[1..]).status().unwrap().success() && is_ok());
 

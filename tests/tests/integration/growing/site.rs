@@ -142,7 +142,7 @@ impl Site {
     pub(super) fn start_new(&mut self, name: &str, others: &[&str]) -> String {
         let address = self.write_store(name, others);
         self.start(name, &[]);
-        self.wait_said(name, &format!("waits for `leasehold admin nodes add {name} {address}`"));
+        self.wait_said(name, &format!("to add it, run `leasehold admin nodes add {name} {address}`"));
         address
     }
 

@@ -28,8 +28,11 @@ fn sections(command: &Command, parent: Option<&Command>) -> String {
     let about = command.get_long_about().or(command.get_about()).unwrap().to_string();
     let usage = command.clone().render_usage();
     let mut text = format!("\n{level} {name}\n\n{}\n\n```text\n{usage}\n```\n", escape(&about));
-    let is_inherited = |arg: &Arg| arg.is_global_set() && parent.is_some_and(|p| p.get_arguments().any(|a| a == arg));
-    let own = command.get_arguments().filter(|arg| !arg.is_hide_set() && arg.get_id() != "help" && !is_inherited(arg));
+    let is_inherited =
+        |arg: &Arg| arg.is_global_set() && parent.is_some_and(|p| p.get_arguments().any(|a| a == arg));
+    let own = command
+        .get_arguments()
+        .filter(|arg| !arg.is_hide_set() && arg.get_id() != "help" && !is_inherited(arg));
     let rows: String = own.map(argument).collect();
     if !rows.is_empty() {
         text += &(table(&["Argument", "Description"]) + &rows);
@@ -37,7 +40,8 @@ fn sections(command: &Command, parent: Option<&Command>) -> String {
     if let Some(after) = command.get_after_long_help().or(command.get_after_help()) {
         text += &format!("\n```text\n{after}\n```\n");
     }
-    let children = command.get_subcommands().filter(|child| !child.is_hide_set() && child.get_name() != "help");
+    let children =
+        command.get_subcommands().filter(|child| !child.is_hide_set() && child.get_name() != "help");
     text.extend(children.map(|child| sections(child, Some(command))));
     text
 }

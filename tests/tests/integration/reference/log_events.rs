@@ -10,7 +10,8 @@ type Events = BTreeMap<(&'static str, String), Option<String>>;
 
 /// The last reference comment in `before`, unless it belongs to an earlier call.
 fn description(before: &str) -> Option<String> {
-    let (_, rest) = before.rsplit_once("// Log reference: ").filter(|(_, rest)| !rest.contains("event = \""))?;
+    let (_, rest) =
+        before.rsplit_once("// Log reference: ").filter(|(_, rest)| !rest.contains("event = \""))?;
     let mut lines = rest.lines();
     let first = lines.next()?.to_owned();
     Some(lines.map_while(|line| line.trim().strip_prefix("//")).fold(first, |text, line| text + line))
@@ -26,7 +27,8 @@ fn collect(directory: &Path, events: &mut Events) {
                 for (at, call) in source.match_indices(&format!("{level}!(")) {
                     let arguments = source[at + call.len()..].trim_start();
                     let name = arguments.strip_prefix("event = \"").and_then(|rest| rest.split_once('"'));
-                    let (name, _) = name.unwrap_or_else(|| panic!("a message in {} has no `event`", path.display()));
+                    let (name, _) =
+                        name.unwrap_or_else(|| panic!("a message in {} has no `event`", path.display()));
                     let known = events.entry((level, name.to_owned())).or_default();
                     if let Some(text) = description(&source[..at]) {
                         assert!(known.replace(text).is_none(), "{name} has two reference comments");
@@ -43,7 +45,9 @@ fn the_log_reference_is_current() {
     for part in ["proto", "store", "frontend", "cluster"] {
         collect(&Path::new("..").join(part).join("src"), &mut events);
     }
-    let at = |level| events.iter().filter(move |((its, _), _)| *its == level).map(|((_, name), text)| (name, text));
+    let at = |level| {
+        events.iter().filter(move |((its, _), _)| *its == level).map(|((_, name), text)| (name, text))
+    };
     let mut page = heading("Log events", "the `Log reference` comments in the source")
         + "Every message at level `info` or above has a stable name in its `event` field. Filter on the name, because \
            the text\nmay change between releases. See [Monitoring](../guides/monitoring.md) for log formats.\n";

@@ -36,6 +36,8 @@ pub fn page(served: &[String; 3]) -> String {
         page = page.replace(placeholder, text.trim());
     }
     page += &table(&["Value", "Meaning"]);
-    page.extend(Discard::ALL.iter().map(|reason| row(&[&format!("`{}`", reason.name()), &reason.to_string()])));
+    page.extend(
+        Discard::ALL.iter().map(|reason| row(&[&format!("`{}`", reason.name()), &reason.to_string()])),
+    );
     page
 }

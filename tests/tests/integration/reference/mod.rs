@@ -12,7 +12,10 @@ pub fn expect_current(file: &str, generated: &str) {
     }
     let committed = std::fs::read_to_string(&path).unwrap();
     let difference = committed.lines().zip(generated.lines()).find(|(old, new)| old != new);
-    assert!(committed == generated, "{file} is out of date: rerun with LEASEHOLD_WRITE_DOCS=1\n{difference:#?}");
+    assert!(
+        committed == generated,
+        "{file} is out of date: rerun with LEASEHOLD_WRITE_DOCS=1\n{difference:#?}"
+    );
 }
 
 fn heading(title: &str, source: &str) -> String {
@@ -30,7 +33,10 @@ fn row(cells: &[&str]) -> String {
 
 /// Escapes HTML and turns the paths of manual pages into links, except in code spans.
 fn escape(text: &str) -> String {
-    let word = |word: &str| match word.split_once("docs/").and_then(|(before, rest)| Some((before, rest.split_once(".md")?))) {
+    let word = |word: &str| match word
+        .split_once("docs/")
+        .and_then(|(before, rest)| Some((before, rest.split_once(".md")?)))
+    {
         Some((before, (page, after))) => format!("{before}[{page}](../{page}.md){after}"),
         None => word.replace('<', "&lt;"),
     };

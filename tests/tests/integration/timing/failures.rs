@@ -430,7 +430,7 @@ fn fo_214_the_last_record_of_a_store_nodes_log_is_torn() {
         let said = match site.cluster.ended(victim)? {
             None => "it took up its log".to_owned(),
             Some(output) => {
-                ensure!(output.contains("does not vote with such a log"), "it ended with:\n{output}");
+                ensure!(output.contains("cannot vote safely"), "it ended with:\n{output}");
                 site.cluster.run_with(victim, &["--rejoin"])?;
                 "it refused to vote, and rejoined when told to".to_owned()
             }

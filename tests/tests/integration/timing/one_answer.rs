@@ -51,7 +51,7 @@ fn with_two_leases(lab: &Lab, is_cut_off: bool) -> Result<usize> {
     }
     if is_cut_off {
         lab.cut(FRONTENDS[0], "eth1")?;
-        // Clients that come while the cut is not noticed yet are another case (docs/known-gaps.md).
+        // Clients that come while the cut is not noticed yet are another case (docs/reference/limitations.md).
         std::thread::sleep(Duration::from_secs(5));
     }
     let report = newcomers(lab)?.join()?.report;

@@ -77,10 +77,7 @@ fn what_comes_and_goes_is_told_by_name_and_so_is_an_order_that_counts() {
                      addresses = \"2001:db8:1::/64\"\n[auto]\nfrontends = [\"fe-a\"]\n";
     let networks = [format!("{first}{last}{least}"), format!("{last}{first}{least}")];
     let [old, new] = networks.map(|text| read(&text).network);
-    assert_eq!(
-        differences(&old, &new),
-        ["class: order changed (the first match takes precedence)"]
-    );
+    assert_eq!(differences(&old, &new), ["class: order changed (the first match takes precedence)"]);
 }
 
 #[test]

@@ -12,7 +12,7 @@ use leasehold_proto::v1;
 use super::*;
 
 const EVERYTHING: &str = include_str!("everything.toml");
-const DOCUMENT: &str = include_str!("../../../../../docs/network-file.md");
+const DOCUMENT: &str = include_str!("../../../../../docs/reference/network-file.md");
 
 /// The smallest network, without relationships.
 const LEAST: &str = "[[link]]\nname = \"lan\"\nprefixes = [\"2001:db8:1::/64\"]\n[[pool]]\nname = \"p\"\nlink = \"lan\"\n\

@@ -54,7 +54,8 @@ n.toml:6: link[1].lifetimes.valid_min: must be at least 4s"
         "n.toml:7: pool[1].preferred_lifetime: must be greater than 0 and at most the valid lifetime of 3600s, but is 7200s (from the global `lifetimes`)
 n.toml:13: pool[2].preferred_lifetime: must be greater than 0 and at most the valid lifetime of 3600s, but is 7200s (from the global `lifetimes`)"
     );
-    let message = "pool[1].valid_lifetime: 14400s is above the maximum of 5400s (from `lifetimes` of link `a`)";
+    let message =
+        "pool[1].valid_lifetime: 14400s is above the maximum of 5400s (from `lifetimes` of link `a`)";
     let said = errors(&network("", "[link.lifetimes]\nvalid_max = \"90m\"\n", "valid_lifetime = \"4h\"\n"));
     assert!(said.contains(message), "{said}");
 }
@@ -67,7 +68,10 @@ fn sv_176_relays_may_supply_what_is_listed_or_nothing_and_errors_name_the_table(
         "n.toml:2: server.relay_supplied: must be integers from 1 to 65535"
     );
     let found = errors(&server("[1, 65]"));
-    assert!(found.starts_with("n.toml:2: server.relay_supplied: option 1 cannot be supplied by a relay"), "{found}");
+    assert!(
+        found.starts_with("n.toml:2: server.relay_supplied: option 1 cannot be supplied by a relay"),
+        "{found}"
+    );
     assert_eq!(read(&server("[65, 23, 65]")).to_wire().relay_supplied, [65, 23]);
     assert_eq!(read(LEAST).to_wire().relay_supplied, [65], "left out: the default");
     let none = read(&server("[]"));
@@ -100,8 +104,14 @@ fn no_error_is_told_twice() {
 fn a_slip_in_a_host_is_one_error_at_its_key() {
     for (keys, error) in [
         ("link_layer = 'zz'", "link_layer: `zz` is not"),
-        ("addresses = '2001:db8:1::9/64'\ninterface_id = 'p'", "addresses: `2001:db8:1::9/64` has a prefix length"),
-        ("addresses = '2001:db8:2::9'\ninterface_id = 'p'", "addresses: 2001:db8:2::9 is outside the prefixes"),
+        (
+            "addresses = '2001:db8:1::9/64'\ninterface_id = 'p'",
+            "addresses: `2001:db8:1::9/64` has a prefix length",
+        ),
+        (
+            "addresses = '2001:db8:2::9'\ninterface_id = 'p'",
+            "addresses: 2001:db8:2::9 is outside the prefixes",
+        ),
     ] {
         let said = errors(&format!("[[host]]\nname = 'h'\n{keys}\n{LEAST}"));
         assert!(said.starts_with(&format!("n.toml:3: host[1].{error}")) && !said.contains('\n'), "{said}");

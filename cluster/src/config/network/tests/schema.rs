@@ -85,7 +85,10 @@ fn every_key_is_explained_in_the_document_and_used_in_the_file_with_everything()
     for (path, key, value) in found {
         let meaning = value["description"].as_str();
         let is_told = meaning.is_some_and(|meaning| !meaning.contains("](") && !meaning.contains('|'));
-        assert!(is_told, "docs/network-file.md does not explain `{key}` of `{path}` in a table: {meaning:?}");
+        assert!(
+            is_told,
+            "docs/reference/network-file.md does not explain `{key}` of `{path}` in a table: {meaning:?}"
+        );
         let is_used = EVERYTHING.contains(&format!("{key} =")) || EVERYTHING.contains(&format!("[{key}"));
         let only_elsewhere = ["identifier", "uuid", "raw", "select", "limits", "lifetimes", "options"];
         assert!(

@@ -54,6 +54,9 @@ impl Keys {
     }
 
     /// The key of one client with one logical server. Both partners derive the same key, also after a crash (SV-402).
+    ///
+    /// Random keys stored with the lease would be lost in a crash before the commit, would not cover clients
+    /// without a lease, and would put secrets into lease records.
     pub(super) fn of_client(&self, server_duid: &[u8], client_duid: &[u8]) -> ClientKey {
         let mut mac = self.0.clone();
         mac.update(PURPOSE);

@@ -127,6 +127,10 @@ impl<S: ReplySink> Desk<'_, S> {
     }
 
     /// Asks the clients that were left to the partner, if their turn has come to this frontend since.
+    ///
+    /// Partners receive a Reconfigure request at different times, so a client can change partners in between. Only
+    /// a bounded number are rechecked, so a large request can miss some. A client that already sent the partner an
+    /// Information-request may be contacted again and counted as unanswered.
     fn judge_again(&mut self, topology: &Topology) {
         let now = self.now;
         while let Some((_, key, asked)) =

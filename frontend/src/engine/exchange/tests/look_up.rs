@@ -1,4 +1,4 @@
-//! Service while the load runs: clients not known yet are looked up (docs/design.md#the-parts-in-brief).
+//! Service while the load runs: clients not known yet are looked up (docs/design/safety.md#overview).
 
 use super::lab::{ADDRESSES, LAN, network, prefix};
 use super::message::DUID;

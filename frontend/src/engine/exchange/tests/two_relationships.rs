@@ -1,4 +1,4 @@
-//! Two logical servers on one link (docs/design-service.md): each answers for itself.
+//! Two logical servers on one link (docs/design/failover.md): each answers for itself.
 
 use super::lab::{LAN, OTHER_SERVER_DUID, SERVER_DUID, network, pool};
 use super::message::DUID;

@@ -1,4 +1,4 @@
-//! Messages that are discarded (docs/requirements.md), in the engine: silence and one count by reason.
+//! Messages that are discarded (tests/requirements.md), in the engine: silence and one count by reason.
 
 use super::lab::{CLIENT, OTHER_SERVER_DUID};
 use super::{Lab, Msg, relayed};

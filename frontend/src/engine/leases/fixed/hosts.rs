@@ -1,6 +1,8 @@
 //! The hosts of the network file and of the store, found by what a message says.
 //!
 //! A message costs one look-up for each shape of key that hosts have, however many hosts there are.
+//!
+//! Limitation: the hash tables double in one step, which stalls packets while millions of hosts are loaded.
 
 use hashbrown::HashMap;
 use leasehold_proto::host::{Host, HostKey, KeyField, KeyFields};

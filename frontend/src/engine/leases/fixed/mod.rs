@@ -1,4 +1,4 @@
-//! Fixed leases (R10, docs/design-hosts.md). This file reads what the store says of hosts and reservations.
+//! Fixed leases (R10, docs/design/safety.md). This file reads what the store says of hosts and reservations.
 
 mod claims;
 mod giving;

@@ -13,6 +13,8 @@ use leasehold_proto::words::{BindingKey, Duid, LinkId, Prefix};
 
 /// At most this many held leases are read in one look-up, and at most as many bindings of one client. A binding has
 /// more only after the partners were cut off from each other, or if its client is hostile.
+///
+/// A client with more IAs than this does not receive the options of pools that only its older IAs use.
 const HELD_MAX: usize = 64;
 /// At most this many free leases of an IA are read.
 const FREE_MAX: usize = 16;

@@ -19,6 +19,9 @@ const SUPERSEDED_TELLS_EVERY: Duration = Duration::from_secs(120);
 
 /// After a batch, updates are gathered for this long for each update that it had. So up to 2,000 updates a second are
 /// told as they come, and a crash loses hardly any. Only at higher rates do the batches grow.
+///
+/// Batching pays because each log entry costs every store node a sync and about 1 ms of CPU time, whatever its
+/// size. The wait is capped (`Limits::gather_max`) because a crash loses the updates gathered so far.
 const GATHER_FOR_EACH: Duration = Duration::from_micros(500);
 /// The longest that updates are gathered while Replies wait for them.
 const GATHER_AWAITED_MAX: Duration = Duration::from_millis(5);

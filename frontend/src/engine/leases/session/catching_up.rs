@@ -1,5 +1,5 @@
 //! Catching up with the partner, after a time in which it may have answered for this frontend
-//! (docs/design-service.md#which-partner-answers).
+//! (docs/design/failover.md#which-partner-answers).
 //!
 //! The store's stream is ordered. So when the answer to a new batch arrives, every lease that was committed before has
 //! been read. No rule depends on this: it only spares clients a second lease.

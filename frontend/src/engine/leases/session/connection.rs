@@ -7,7 +7,7 @@ use leasehold_proto::session::InterfaceHealth;
 use leasehold_proto::time::LocalTime;
 use std::time::Duration;
 
-/// Time between heartbeats (docs/design-service.md#whether-a-frontend-serves).
+/// Time between heartbeats (docs/design/failover.md#failure-detection).
 const HEARTBEAT_EVERY: Duration = Duration::from_millis(200);
 
 /// How far the greeting has come.

@@ -1,5 +1,5 @@
 //! Keeps what this frontend knew of a lost cluster, until it is handed over to the cluster that was founded anew
-//! (docs/design-changes.md#frontends-hand-over-what-they-know).
+//! (docs/design/safety.md#handover-from-running-frontends).
 
 use crate::engine::leases::Leases;
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};

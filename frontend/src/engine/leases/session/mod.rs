@@ -157,7 +157,7 @@ impl Leases {
         self.connection.set_health(interfaces, relays_heard);
     }
 
-    /// Notes that the machine may have been paused (docs/design.md#a-paused-machine). Nothing is promised, and no
+    /// Notes that the machine may have been paused (docs/design/safety.md#paused-machines). Nothing is promised, and no
     /// computed Reply is sent, until the store has answered a batch made after this.
     pub fn clock_jumped(&mut self, now: LocalTime) {
         self.catch_up(now);

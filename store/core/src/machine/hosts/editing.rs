@@ -1,4 +1,6 @@
 //! Adding, changing and removing hosts, in the store and in the network file, and finding clashes between hosts.
+//!
+//! Limitation: a host keyed by DUID does not clash with one keyed by the hardware address inside that DUID.
 
 use crate::machine::Machine;
 use crate::machine::outcome::{Applied, Audience, NetworkRefusal, Outcome};
@@ -42,9 +44,9 @@ impl Machine {
         };
         let one = |(raw, checked): (&v1::Host, Result<Host, Vec<NetworkError>>)| match checked {
             Err(errors) => Err(joined(&errors)),
-            Ok(_) if raw.encoded_len() > OCTETS_MAX => {
-                Err(format!("a host reservation is limited to {OCTETS_MAX} bytes: move its options to a class"))
-            }
+            Ok(_) if raw.encoded_len() > OCTETS_MAX => Err(format!(
+                "a host reservation is limited to {OCTETS_MAX} bytes: move its options to a class"
+            )),
             Ok(host) => self.put_host(&network, Arc::new(host), replace, out),
         };
         Outcome::Hosts(hosts.iter().zip(network.check_hosts(hosts)).map(one).map(result).collect())
@@ -61,9 +63,7 @@ impl Machine {
         match self.hosts.named(name) {
             Some(old) if *old == host => return Ok(HostChange::Unchanged),
             Some(_) if !replace => {
-                return Err(format!(
-                    "host `{name}` already exists: use --replace, or choose another name"
-                ));
+                return Err(format!("host `{name}` already exists: use --replace, or choose another name"));
             }
             None if network.host_named(name).is_some() => return Err(in_file(name)),
             None if self.hosts.len() >= HOSTS_MAX => {
@@ -146,10 +146,9 @@ impl Machine {
     /// Refuses a network whose hosts clash with those of the store.
     pub(in crate::machine) fn check_file_hosts(&self, new: &Network) -> Result<(), NetworkRefusal> {
         let clashes = new.hosts.iter().filter_map(|host| {
-            let namesake = self
-                .hosts
-                .named(&host.name)
-                .map(|_| "a host with this name already exists in the store: remove one of the two".to_owned());
+            let namesake = self.hosts.named(&host.name).map(|_| {
+                "a host with this name already exists in the store: remove one of the two".to_owned()
+            });
             let clash =
                 namesake.or_else(|| self.clash(host, |other| self.hosts.named(&other.name).is_some()))?;
             Some(format!("host `{}` in the network file: {clash}", host.name))

@@ -115,6 +115,9 @@ impl Machine {
     }
 
     /// Takes a client's claim of a port's reservation. Ignores the claim while another client's lease lasts.
+    ///
+    /// Ignored claims are not recorded, so `admin hosts` shows no wait for a replacement router. After a frontend
+    /// crash, a Release does not end that wait; `admin lease free` does.
     fn claimed(&self, update: &LeaseUpdate, mut record: ReservationRecord) -> Option<ReservationRecord> {
         if !record.is_port() || update.base_version != record.shared.since {
             return None;

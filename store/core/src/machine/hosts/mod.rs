@@ -1,4 +1,7 @@
-//! Hosts, and the addresses and prefixes that are reserved for them (R10, docs/design-hosts.md).
+//! Hosts, and the addresses and prefixes that are reserved for them (R10, docs/design/safety.md).
+//!
+//! Fixed leases belong to no pool or relationship, so a client keeps its server when it gets a reservation, and
+//! changing pools or shards never moves a host. In return, every frontend holds all hosts in memory.
 
 mod editing;
 mod fixed_leases;

@@ -95,6 +95,8 @@ impl Machine {
     /// Forbids adoption (R7) where a reservation has ended. A fixed lease leaves no record, so its address looks
     /// unused. If the former client could have it adopted, it might take the address from a new client whose lease the
     /// range's owner has not told yet.
+    ///
+    /// Limitation: nothing is recorded outside pools, although a pool may cover the address later.
     fn bar_adoption(&mut self, prefix: Prefix) {
         let pools = self.network.iter().flat_map(|network| network.pools_at(prefix));
         for ranges in pools.filter_map(|pool| pool.ranges_at(prefix)) {
@@ -109,6 +111,9 @@ impl Machine {
     }
 
     /// The new record of a waiting reservation, if it can be opened to more clients now. `None` if nothing changes.
+    ///
+    /// Limitations: a host that changes its DUID must wait for the old DUID's lease to end. A host whose enlarged
+    /// prefix overlaps other clients' leases loses its old prefix and uses a pool until they end.
     fn advanced(&self, record: &ReservationRecord) -> Option<ReservationRecord> {
         let wait = record.wait.as_deref().filter(|_| record.shared.host.is_some())?;
         if self.obstacles(record).next().is_some() {

@@ -12,6 +12,8 @@ use leasehold_proto::session::StoreEvent;
 use leasehold_proto::words::PoolId;
 
 /// How many free leases a large pool keeps, unless `free_leases_kept` says otherwise.
+///
+/// The limit is a count rather than an age, so a quiet site forgets nothing and a flood cannot exhaust memory.
 const KEPT_IN_LARGE_POOLS: u32 = 65_536;
 /// The most leases forgotten for each lease that becomes free. Why more than one: when the limit is lowered, the number
 /// of records must shrink to it.

@@ -2,6 +2,9 @@
 //!
 //! The entry that changes a lease changes its row too, so no crash can separate the two. The leader sends the updates
 //! and commits their results. An address has one row: its old name is removed before a new one is added (DN-17).
+//!
+//! Limitations: DNS records added after a backup are orphaned by a restore unless their clients renew. If a client
+//! moves and releases while the DNS server is down, its name may revert to the old address until that lease ends.
 
 mod table;
 

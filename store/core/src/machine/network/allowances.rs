@@ -1,7 +1,7 @@
 //! The allowances (`flight`, `send`, rho) by which the store judges sessions and leases (R2, R4).
 //!
 //! A larger value counts at once. A smaller one counts when no Reply is in force that was sent under the larger one
-//! (docs/design.md#smaller-settings-count-once-they-are-read).
+//! (docs/design/safety.md#lowering-timing-settings).
 
 use crate::machine::Machine;
 use crate::machine::command::FORMAT_WAITS_END;

@@ -1,6 +1,9 @@
 //! What a configuration would mean for clients, before it is applied. Changes nothing.
 //!
 //! Reads only the leases in the parts of pools that change, since the caller holds a lock.
+//!
+//! Not reported: a `leases_per_link` below current usage, pool leases that hosts give up for fixed ones, and
+//! clients that move because another restricted pool admits them.
 
 use super::pool::PoolState;
 use crate::machine::Machine;

@@ -64,6 +64,8 @@ impl Machine {
     }
 
     /// The retired pools that had addresses of `heir`.
+    ///
+    /// There is no index by address, so replacing or resharding thousands of pools takes ten seconds or more.
     pub(in crate::machine) fn former_pools(&self, heir: &PoolState) -> impl Iterator<Item = &PoolState> {
         let (pool, geometry) = (&heir.pool, heir.pool.geometry);
         let is_former = move |old: &&PoolState| {

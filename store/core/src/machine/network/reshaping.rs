@@ -10,6 +10,8 @@
 //!   pool that offers their addresses (`heirs`).
 //!
 //! Until a pool has released an address, no other pool is granted that address (`ranges/slices`).
+//!
+//! Shrinking or removing a pool counts the affected records in one step, whose duration grows with their number.
 
 use super::pool::{PoolState, longest};
 use super::spans::Spans;

@@ -103,6 +103,8 @@ impl Machine {
     /// Whether relationships left to the store have a step to take. The leader then proposes
     /// [`Command::Respread`](crate::machine::Command::Respread). A call takes some tens of microseconds, so do not make
     /// one for each entry.
+    ///
+    /// The leader checks once a second. That also paces the steps, each of which makes a new partner load leases.
     #[must_use]
     pub fn respread_wanted(&self) -> bool {
         self.next_spread().is_some()

@@ -85,6 +85,9 @@ impl Machine {
 
     /// Whether a frontend may have a session. It may open a new one (`Epoch::NONE`) only if the configuration names it.
     /// It may also keep an existing session while that session may have promises to tell.
+    ///
+    /// A certificate alone is not enough, because a session receives leases and the Reconfigure secret. Limitation:
+    /// turning a frontend away does not close its session, so reservations may wait for it as after a crash.
     #[must_use]
     pub fn admits(&self, frontend: &FrontendId, epoch: Epoch) -> bool {
         self.names(frontend) || self.sessions.get(&epoch).is_some_and(|session| self.has_untold(session))

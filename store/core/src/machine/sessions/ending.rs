@@ -49,6 +49,8 @@ impl Machine {
 
     /// R4: an operator says that a frontend is down. Ends all its sessions up to `newest`, which the operator can have
     /// meant.
+    ///
+    /// Newer sessions are spared because the frontend has restarted since the leader's check and is serving.
     pub(in crate::machine) fn declare_down(
         &mut self,
         frontend: &FrontendId,

@@ -43,6 +43,9 @@ impl Machine {
 
     /// The cluster time from which a session is never extended again. It follows from the shortest autonomy among the
     /// pools of its relationships. Without a pool the session cannot give leases, and has no deadline.
+    ///
+    /// The shortest autonomy applies because sessions are extended as a whole. A later extension could revive the
+    /// session's right to ranges of that pool which the store has already reopened.
     pub(super) fn deadline_of(&self, session: &Session) -> ClusterTime {
         let of_pools = self.pools_of(&session.frontend).map(|p| p.spans_for(session.acked_index).autonomy);
         let autonomy = of_pools.min().unwrap_or(Duration::MAX);

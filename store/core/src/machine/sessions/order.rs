@@ -45,7 +45,7 @@ impl Machine {
         self.schedule_session(old);
     }
 
-    /// Order (docs/design.md#order): takes each batch of a session once, in the order of their numbers.
+    /// Order (docs/design/safety.md#message-ordering): takes each batch of a session once, in the order of their numbers.
     pub(in crate::machine) fn take_batch(&mut self, batch: &SessionBatch, out: &mut Applied) -> Outcome {
         let epoch = batch.epoch;
         let Some(session) = self.sessions.get(&epoch) else { return Outcome::UnknownSession };

@@ -92,7 +92,7 @@ fn fo_102_a_pool_in_two_relationships_is_refused_and_nothing_changes() {
     let [Outcome::NetworkRefused(NetworkRefusal::Invalid(lines))] = &applied.outcomes[..] else {
         panic!("{:?}", applied.outcomes)
     };
-    assert!(lines[0].contains("is in two relationships"), "{lines:?}");
+    assert!(lines[0].contains("is already in another relationship"), "{lines:?}");
     assert_eq!(lab.machine.network().unwrap().version, 1);
 }
 

@@ -1,4 +1,4 @@
-//! The rules of docs/design.md at the machine's boundary: commands in, outcomes, events and rows out.
+//! The rules of docs/design/safety.md at the machine's boundary: commands in, outcomes, events and rows out.
 
 mod adoption;
 mod allowances;

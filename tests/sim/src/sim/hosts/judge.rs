@@ -38,7 +38,7 @@ impl World {
         let is_anothers = self.known_to(slot).any(|r| r.prefix.overlaps(prefix) && !is_its(r));
         let is_replaced = is_unknown
             && self.known_to(slot).any(|r| r.prefix.kind() == prefix.kind() && self.is_open_to(client, r));
-        // docs/design-hosts.md#a-frontend-that-is-behind
+        // docs/design/safety.md#r10-reservations
         let committed = self.store.reference.reservation(prefix);
         if (is_unknown || is_anothers) && committed.is_some_and(|r| is_its(r)) {
             self.counts.fixed_withdrawn_unread += 1;

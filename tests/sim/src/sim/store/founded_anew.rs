@@ -1,8 +1,8 @@
 //! The majority of the store is lost for good, and an operator founds the cluster anew from the export of one node
-//! (docs/operations/lost-quorum.md).
+//! (docs/guides/recovery.md).
 //!
 //! The export has everything that was committed. One that is behind may give an address to two clients
-//! (docs/known-gaps.md#backups-and-restored-clusters), so operators take the one with the highest log index.
+//! (docs/reference/limitations.md#exceptions-to-address-uniqueness), so operators take the one with the highest log index.
 
 use super::hub_settings;
 use crate::sim::clock::secs;

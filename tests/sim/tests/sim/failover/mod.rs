@@ -1,4 +1,4 @@
-//! A scenario for each requirement of RFC 7031 and each rule of docs/design.md. A store node and frontends run under
+//! A scenario for each requirement of RFC 7031 and each rule of docs/design/safety.md. A store node and frontends run under
 //! one clock, with the real machine, hub, engines and codecs. Each test is named after the requirement that it shows.
 //!
 //! `survival`: crashes and partitions (FO-101 to FO-214). `lifetimes`: MCLT (FO-4…). `reuse`: when a lease may go to

@@ -52,7 +52,7 @@ fn fo_102_a_pool_in_two_relationships_and_overlapping_pools_are_refused() {
         ..twice.relationships[0].clone()
     });
     let errors = Network::from_wire(&twice).unwrap_err();
-    assert!(errors.iter().any(|e| e.to_string().contains("two relationships")), "{errors:?}");
+    assert!(errors.iter().any(|e| e.to_string().contains("already in another relationship")), "{errors:?}");
     let mut overlap = network(16, 0);
     overlap.pools.push(v1::Pool { name: "same".into(), ..overlap.pools[0].clone() });
     overlap.relationships.push(v1::Relationship {

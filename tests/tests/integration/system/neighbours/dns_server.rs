@@ -1,4 +1,4 @@
-//! BIND, Knot and PowerDNS from Debian, set up as docs/dns.md says.
+//! BIND, Knot and PowerDNS from Debian, set up as docs/guides/integrations.md says.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;

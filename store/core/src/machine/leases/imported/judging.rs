@@ -62,8 +62,9 @@ impl Machine {
         {
             return Ok(import);
         }
-        let home = home
-            .ok_or("not in any pool or host reservation: import the hosts first, or add a pool with `renew_only`")?;
+        let home = home.ok_or(
+            "not in any pool or host reservation: import the hosts first, or add a pool with `renew_only`",
+        )?;
         let mut lease = self.imported(raw, prefix, brought.binding(home.pool.link), Some(&home.pool));
         if let Some(own) = self.fixed_leases_at(prefix).find(|given| given.binding.duid == brought.duid) {
             // It takes the place of its client's fixed lease, and must not end before that (R2).

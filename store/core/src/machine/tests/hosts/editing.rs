@@ -115,6 +115,10 @@ fn pd_08_a_fixed_prefix_in_a_pool_that_excludes_a_part_has_its_length_and_may_co
     lab.configure(&wire);
     let router =
         |text| v1::Host { fixed: vec![prefix(text).into()], link: "lan".into(), ..host("router", 1, 0) };
-    assert!(lab.put(router("fd00:1::/52")).unwrap_err().contains("must have the length of pool `prefixes`"));
+    assert!(
+        lab.put(router("fd00:1::/52"))
+            .unwrap_err()
+            .contains("must have the delegated length of pool `prefixes`")
+    );
     assert_eq!(lab.put(router("fd00:1::/56")), Ok(HostChange::Added));
 }
