@@ -139,7 +139,7 @@ mod tests {
         assert!(told(judge(&good, Some("leasehold://c/store/t"))).contains("--role store --name t`"));
         for (loaded, words) in [
             (Loaded { ends_soon: true, ends_in_secs: -60, ..good.clone() }, "expired 1m ago"),
-            (Loaded { begins_in_secs: 3600, ..good.clone() }, "valid only in 1h"),
+            (Loaded { begins_in_secs: 3600, ..good.clone() }, "not valid for another 1h"),
             (Loaded { authority_ends_in_secs: Some(86_400), ..good.clone() }, "certs rotate trust"),
             (Loaded { lacks_list: true, ..good.clone() }, "has no `crl`"),
         ] {

@@ -144,10 +144,10 @@ mod tests {
     #[test]
     fn a_check_is_ok_only_if_all_of_it_was_made_and_passed() {
         let well = || Verdict::Well("fine".to_owned());
-        assert_eq!(told(vec![well()]), "ok           x  file          fine\n\nnothing needs a person");
+        assert_eq!(told(vec![well()]), "ok           x  file          fine\n\nno problems found");
         assert_eq!(
             told(vec![well(), Verdict::Unchecked("why".to_owned())]),
-            "not checked  x  file          why\n\nno finding; checks that could not be made: 1"
+            "not checked  x  file          why\n\nincomplete: the checks that ran passed, but 1 could not be run"
         );
         assert_eq!(told(vec![well(), finding("a\nok\u{1b}", "b")]), "x, file: a\n    ok\\u001b\n  remedy: b");
     }

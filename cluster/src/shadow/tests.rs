@@ -73,8 +73,8 @@ fn differences(live: &str, ours: &str, from: u8) -> Vec<String> {
 
 #[test]
 fn the_same_network_differs_in_nothing_whichever_free_address_each_takes() {
-    assert_eq!(differences(NETWORK, NETWORK, 1), ["200 messages compared: 200 answered alike, 0 not."]);
-    assert_eq!(differences(NETWORK, NETWORK, 5), ["100 messages compared: 100 answered alike, 0 not."]);
+    assert_eq!(differences(NETWORK, NETWORK, 1), ["200 messages compared: 200 same, 0 different."]);
+    assert_eq!(differences(NETWORK, NETWORK, 5), ["100 messages compared: 100 same, 0 different."]);
 }
 
 #[test]
@@ -85,8 +85,12 @@ fn each_difference_has_its_reason() {
             "::54",
             r#"50  solicit on lan: option 23 (dns_servers): live ["2001:db8::53"], Leasehold ["2001:db8::54"]: it comes from [options]"#,
         ),
-        ("mclt = \"1h\"", "mclt = \"10m\"", "a first lease is no longer than `mclt` of pool a"),
-        ("::/112", "::1:0/112", "the live server's is of no pool and no host; Leasehold's is of pool a"),
+        ("mclt = \"1h\"", "mclt = \"10m\"", "the first lease is limited to the `mclt` of pool a"),
+        (
+            "::/112",
+            "::1:0/112",
+            "the live server's is outside all pools and reservations; Leasehold's is from pool a",
+        ),
         ("01:07", "01:08:09", "50  renew on lan: server DUID: live 0003000107, Leasehold 000300010809"),
         (
             "link = [",

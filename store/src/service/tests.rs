@@ -72,7 +72,7 @@ async fn an_entry_of_a_newer_program_stops_the_node_and_is_not_counted_as_applie
     assert!(node.propose(newer.encode_to_vec().into()).await.is_err());
     let reason = tokio::time::timeout(patience, broken.wait_for(Option::is_some)).await.unwrap().unwrap();
     let reason = reason.clone().unwrap();
-    assert!(reason.contains("newer than this program's") && reason.contains("upgrade"), "{reason}");
+    assert!(reason.contains("newer than the supported format") && reason.contains("upgrade"), "{reason}");
     assert!(node.propose(founding().into()).await.is_err(), "nothing later is applied");
     assert_eq!(lock(&holder).machine.applied(), before);
     tokio::time::timeout(patience, node.stopped().wait_for(Option::is_some)).await.unwrap().unwrap();
@@ -111,16 +111,16 @@ async fn fo_907_an_export_that_cannot_be_used_is_told_before_anything_starts_and
     };
     refused("/export: No such file").await;
     std::fs::write(&file, "something else").unwrap();
-    refused("/export: this is no export").await;
+    refused("/export: not a backup or export").await;
     export::write(&Export { header: header("paris"), rows: Vec::new() }, &file).unwrap();
-    refused("export of cluster `paris`").await;
+    refused("from cluster `paris`").await;
 
     // A row that only the machine can judge.
     export::write(&Export { header: header("berlin"), rows: vec![(vec![99], vec![1])] }, &file).unwrap();
     let running = StoreProcess::start(config.clone()).await.unwrap();
     let reason = tokio::time::timeout(Duration::from_secs(60), running.wait()).await.unwrap();
     let StopReason::Failed(reason) = reason else { panic!("{reason:?}") };
-    assert!(reason.starts_with("the cluster cannot be founded from its export: row [63]"), "{reason}");
+    assert!(reason.starts_with("cannot restore the cluster: row [63]"), "{reason}");
     running.shutdown().await;
     // The option may stay in a unit's file after the export was deleted.
     std::fs::remove_file(&file).unwrap();

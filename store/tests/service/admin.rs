@@ -280,8 +280,8 @@ async fn fo_704_sec_12_a_frontend_that_is_heard_is_not_declared_down_and_one_tha
         |frontend: &str, withdraw| v1::DeclareFrontendDownRequest { frontend: frontend.to_owned(), withdraw };
     let refused = admin.declare_frontend_down(declare("fe-b", false)).await.unwrap_err();
     assert_eq!(refused.code(), Code::FailedPrecondition);
-    assert!(refused.message().contains("being heard"), "{refused}");
-    assert!(refused.message().contains("cut it off from its clients"), "{refused}");
+    assert!(refused.message().contains("still sending heartbeats"), "{refused}");
+    assert!(refused.message().contains("disconnect it from its clients"), "{refused}");
     let refused = admin.declare_frontend_down(declare("fe-b", true)).await.unwrap_err();
     assert!(refused.message().contains("not declared down"), "{refused}");
 
@@ -325,18 +325,24 @@ async fn a_drained_frontend_is_told_and_shown_until_it_serves_again() {
     assert_eq!(unknown.code(), Code::NotFound);
     assert_eq!(unknown.message(), "there is no frontend `fe-x`; there are fe-a, fe-b");
     let drained = admin.drain_frontend(drain("fe-a", true)).await.unwrap().into_inner();
-    assert!(drained.changed && drained.warnings[0].starts_with("nobody else serves pair: "), "{drained:?}");
+    assert!(
+        drained.changed && drained.warnings[0].starts_with("no other frontend serves relationship pair: "),
+        "{drained:?}"
+    );
     assert!(!admin.drain_frontend(drain("fe-a", true)).await.unwrap().into_inner().changed);
     a.until(&cluster, "it is told", |f| f.draining).await;
     let status = admin.status(v1::StatusRequest { stale: false }).await.unwrap().into_inner();
     assert!(status.relationships[0].reason.contains("fe-a is being drained"), "{status:?}");
-    assert!(status.warnings[0].starts_with("nobody serves the new clients of pair: "), "{status:?}");
+    assert!(
+        status.warnings[0].starts_with("no frontend serves the new clients of relationship pair: "),
+        "{status:?}"
+    );
     let undrained = admin.drain_frontend(drain("fe-a", false)).await.unwrap().into_inner();
     assert!(undrained.changed && undrained.warnings.is_empty());
     a.until(&cluster, "it is told", |f| !f.draining).await;
     let follower = cluster.running.keys().find(|name| **name != leader).unwrap().clone();
     cluster.kill(&follower).await;
-    let expected = format!("1 of 3 store nodes does not answer: {follower}");
+    let expected = format!("1 of 3 store nodes is unreachable: {follower}");
     let mut status = v1::StatusAnswer::default();
     for _ in 0..200 {
         status = admin.status(v1::StatusRequest { stale: false }).await.unwrap().into_inner();

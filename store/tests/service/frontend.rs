@@ -160,8 +160,8 @@ impl Frontend {
     }
 
     fn refused(&mut self, refused: &Refused) {
-        self.is_stranger =
-            refused.reason == RefusalReason::Forbidden && refused.detail.contains("does not name");
+        self.is_stranger = refused.reason == RefusalReason::Forbidden
+            && refused.detail.contains("is not in the network configuration");
         assert!(self.is_stranger || refused.reason == RefusalReason::NotLeader, "{}", refused.detail);
         self.connection = None;
     }

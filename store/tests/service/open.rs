@@ -45,7 +45,7 @@ async fn sec_05_status_names_interfaces_where_clients_can_play_relay_or_get_no_a
         let status = cluster.admin(async |mut a| a.status(v1::StatusRequest { stale: false }).await).await;
         warnings = status.warnings;
         // Until the leader has judged the heartbeat, the frontend may count as not heard.
-        if warnings.iter().any(|warning| warning.contains("play relay")) {
+        if warnings.iter().any(|warning| warning.contains("impersonate a relay")) {
             break;
         }
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
@@ -56,6 +56,6 @@ async fn sec_05_status_names_interfaces_where_clients_can_play_relay_or_get_no_a
         "it tells no version, like the first release: {release}"
     );
     assert!(unknown.starts_with("fe-a: interface eth2 has `link = \"home\"`"), "{unknown}");
-    assert!(warning.starts_with("fe-a: every host on interface eth1 can play relay"), "{warning}");
+    assert!(warning.starts_with("fe-a: any host on interface eth1 can impersonate a relay"), "{warning}");
     cluster.stop().await;
 }

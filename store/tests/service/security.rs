@@ -64,7 +64,7 @@ async fn fo_301_fo_704_a_revoked_frontend_is_cut_off_within_seconds_and_can_be_d
     let mut admin = cluster.admin_at(&leader);
     let declare = v1::DeclareFrontendDownRequest { frontend: "fe-b".to_owned(), withdraw: false };
     let refused = admin.declare_frontend_down(declare.clone()).await.unwrap_err();
-    assert!(refused.message().contains("being heard"), "{refused}");
+    assert!(refused.message().contains("still sending heartbeats"), "{refused}");
 
     let authority = cluster.authority.as_ref().unwrap();
     authority.revoke(Role::Frontend, "fe-b");

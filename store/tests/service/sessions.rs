@@ -173,7 +173,7 @@ async fn who_speaks_another_protocol_or_does_not_ask_the_leader_is_told_why() {
         connection.sender.send(hello).await.unwrap();
         let refused = connection.refused().await;
         assert_eq!(refused.reason, RefusalReason::Protocol);
-        let said = format!("session protocol {version} is not spoken here, but {PROTOCOL_VERSION}");
+        let said = format!("unsupported session protocol {version}, expected {PROTOCOL_VERSION}");
         assert!(refused.detail.contains(&said), "{}", refused.detail);
         assert!(connection.next().await.is_none(), "and the connection ends");
     }

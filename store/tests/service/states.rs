@@ -43,7 +43,7 @@ async fn fo_706_a_frontend_that_falls_silent_is_told_though_nobody_asks_for_the_
         let request = v1::ListEventsRequest { stale: true, after: 0 };
         let events = cluster.admin(async |mut admin| admin.list_events(request).await).await.events;
         reasons = events.into_iter().map(|event| event.reason).collect();
-        if reasons.iter().any(|reason| reason.contains("fe-a is not heard")) {
+        if reasons.iter().any(|reason| reason.contains("fe-a is down or disconnected")) {
             return cluster.stop().await;
         }
         tokio::time::sleep(PAUSE).await;

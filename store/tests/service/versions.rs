@@ -43,7 +43,7 @@ async fn who_applied_what_is_known_to_viewers_and_to_the_next_leader() {
     assert_eq!(show(0).await.unwrap().version, 2);
     let unknown = show(3).await.unwrap_err();
     assert_eq!(unknown.code(), Code::NotFound);
-    assert!(unknown.message().contains("version 2 is in force"), "{unknown}");
+    assert!(unknown.message().contains("the current version is 2"), "{unknown}");
     // What was in force then is accepted as it is.
     let again = v1::ApplyNetworkRequest { network: Some(first), expected_version: 2, ..Default::default() };
     let mut admin = AdminClient::new(cluster.channel(&leader, Role::Admin, "alice"));

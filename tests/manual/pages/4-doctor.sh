@@ -1,7 +1,7 @@
 # The doctor finds nothing on the healthy site, from outside and on a node's machine.
 
 page docs/guides/monitoring.md desk
-look 'leasehold doctor' 'nothing needs a person'
+look 'leasehold doctor' 'no problems found'
 look '--output json' '"findings": \[\]'
 machine=dhcp1
 look frontend.toml 'joined on eth0'

@@ -112,7 +112,7 @@ fn fo_913_a_store_on_slow_disks_elects_serves_and_says_what_is_wrong() {
     assert_eq!(cluster.leader().unwrap(), leader);
     let outcome = run.join().unwrap();
     assert!(outcome.report.passed, "{}", outcome.report);
-    let sent_away = log_of(&cluster, &leader).matches("this node follows").count();
+    let sent_away = log_of(&cluster, &leader).matches("this node is now a follower").count();
     assert_eq!(sent_away, 0, "frontends were sent away");
     cluster.kill(&leader).unwrap();
     let began = Instant::now();
@@ -141,7 +141,7 @@ fn start_before_the_predecessor_is_gone(hold: impl FnOnce(&LocalCluster) -> Box<
 fn fo_913_a_node_waits_for_the_port_of_its_predecessor() {
     start_before_the_predecessor_is_gone(
         |cluster| Box::new(std::net::TcpListener::bind(cluster.layout().stores()[0].1).unwrap()),
-        "another process listens here",
+        "the port is in use",
     );
 }
 

@@ -41,7 +41,7 @@ fn one_node_grows_to_three_and_five_shrinks_to_three_and_is_restarted_node_by_no
         site.expect_members(&left);
         site.expect_event("store-5", "added as a learner");
         site.expect_event("store-5", "votes");
-        site.expect_event("store-3", "is asked to lead");
+        site.expect_event("store-3", "leadership transfer requested");
         site.expect_event("store-1", "removed from the store");
     });
 }
@@ -110,7 +110,7 @@ fn what_would_lose_the_majority_or_data_is_refused_and_leaves_nothing_half_done(
     for wrong in [&silent.local_addr().unwrap().to_string(), &site.address("store-1")] {
         site.expect_refusal(&["nodes", "add", "store-2", wrong], 5, "store-1 cannot reach store-2");
     }
-    site.wait_said("alone", "the cluster is founded");
+    site.wait_said("alone", "cluster bootstrapped");
     site.expect_refusal(&["nodes", "add", "alone", &alone], 5, "belongs to another cluster");
     site.expect_members(&["store-1"]);
 

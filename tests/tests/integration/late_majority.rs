@@ -15,7 +15,7 @@ const LATE: Duration = Duration::from_millis(420);
 fn times_led(cluster: &LocalCluster, node: &str) -> usize {
     std::fs::read_to_string(cluster.layout().log_file(node))
         .unwrap()
-        .matches("this node leads the store")
+        .matches("this node is now the leader")
         .count()
 }
 

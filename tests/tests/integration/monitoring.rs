@@ -103,7 +103,7 @@ fn fo_706_metrics_health_and_check_follow_a_failover_and_every_metric_is_documen
     let found = findings(&cluster);
     assert!(
         found.starts_with("Some(7)")
-            && found.contains("pair is COMMUNICATIONS-INTERRUPTED: fe-a is not heard"),
+            && found.contains("pair is COMMUNICATIONS-INTERRUPTED: fe-a is down or disconnected"),
         "{found}"
     );
 

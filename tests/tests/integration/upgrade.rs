@@ -284,7 +284,7 @@ fn on_demand_nodes_of_the_first_release_get_no_entry_of_a_later_format() {
     let is_taken = |_: &mut LocalCluster| {
         let answer = admin(&binary(), &profile, &apply);
         let said = String::from_utf8_lossy(&answer.stderr);
-        assert!(answer.status.success() || said.contains("did not answer yet"), "{said}");
+        assert!(answer.status.success() || said.contains("not upgraded or not reachable"), "{said}");
         Ok(answer.status.success().then_some(()))
     };
     cluster.wait_until("the configuration to be taken", PATIENCE, is_taken).unwrap();

@@ -74,7 +74,7 @@ fn expect(survey: &Survey, check: Check, words: &str) {
 fn a_healthy_cluster_passes_every_check_also_with_one_node() {
     for nodes in [1, 3, 5] {
         for check in CHECKS.into_iter().chain([Check::Reach]) {
-            expect(&healthy(nodes), check, "nothing needs a person");
+            expect(&healthy(nodes), check, "no problems found");
         }
     }
     expect(&healthy(2), Check::Quorum, "add a third");
@@ -84,17 +84,17 @@ fn a_healthy_cluster_passes_every_check_also_with_one_node() {
 fn a_way_that_is_shut_is_told_from_a_node_that_is_down() {
     let mut survey = healthy(5);
     survey.answers[0].nodes[4].reachable = false;
-    expect(&survey, Check::Reach, "s1 does not reach s5 at s5:7547, which answers this machine");
+    expect(&survey, Check::Reach, "s1 cannot reach s5 at s5:7547, although this machine can");
     silence(&mut survey, 4);
-    expect(&survey, Check::Reach, "s5 does not answer");
-    expect(&survey, Check::Quorum, "4 of 5 store nodes answer: 1 more may fail");
+    expect(&survey, Check::Reach, "s5 is unreachable");
+    expect(&survey, Check::Quorum, "4 of 5 store nodes are up: the store can lose 1 more");
     expect(&survey, Check::Clocks, "not checked");
     silence(&mut survey, 3);
-    expect(&survey, Check::Reach, "this machine does not reach s4 at s4:7547, and the leader does");
+    expect(&survey, Check::Reach, "this machine cannot reach s4 at s4:7547, although the leader can");
     survey.answers[0].nodes[3].reachable = false;
-    expect(&survey, Check::Quorum, "one more failure stops the store");
+    expect(&survey, Check::Quorum, "one more failure will lose quorum");
     survey.answers[0].nodes[2].reachable = false;
-    expect(&survey, Check::Quorum, "no majority");
+    expect(&survey, Check::Quorum, "no quorum");
 }
 
 #[test]
@@ -105,9 +105,9 @@ fn without_the_leader_nothing_that_it_alone_knows_is_ok() {
         expect(&survey, check, "not checked");
     }
     survey.answers.iter_mut().for_each(|answer| answer.status.leader.clear());
-    expect(&survey, Check::Quorum, "no store node leads, though 2 of 3");
+    expect(&survey, Check::Quorum, "there is no leader, although 2 of 3");
     silence(&mut survey, 0);
-    expect(&survey, Check::Quorum, "no majority");
+    expect(&survey, Check::Quorum, "no quorum");
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn a_follower_that_would_refuse_another_is_found_before_an_election() {
     for at in [0, 2, 3] {
         processes[at].info.as_mut().unwrap().trusted.push("new".to_owned());
     }
-    expect(&survey, Check::Certificates, "s2 does not trust the authority of s3");
+    expect(&survey, Check::Certificates, "s2 does not trust the CA of s3");
     let mut survey = healthy(3);
     survey.answers[0].status.processes[1].info.as_mut().unwrap().trusted.push("stolen".to_owned());
     expect(&survey, Check::Certificates, "s2 also trusts stolen");

@@ -169,7 +169,7 @@ mod tests {
         };
         assert!(judged(767, 0, 1024).starts_with("ok") && judged(900, 12, 16_384).starts_with("ok"));
         assert!(judged(768, 0, 1024).contains("gc_thresh3=16384"));
-        assert!(judged(3, 26, 1024).contains("full 26 times"));
+        assert!(judged(3, 26, 1024).contains("overflowed 26 times"));
         assert!(judged(16_000, 0, 16_384).contains("gc_thresh3=65536"));
         assert!(told(vec![judge_neighbours(read_neighbours("", 1024))]).starts_with("not checked"));
         let is_readable = matches!(NeighboursMax::read(), Ok(NeighboursMax::Known(_)));

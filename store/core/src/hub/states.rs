@@ -323,10 +323,10 @@ mod tests {
         };
         let [(subject, what, reason)] = &look(&["fe-a"])[..] else { panic!("one event") };
         assert_eq!((subject.as_str(), what.as_str()), ("fe-a on lan", "LINK-DOWN"));
-        assert!(reason.ends_with("its partner answers for it"), "{reason}");
+        assert!(reason.ends_with("its partner has taken over"), "{reason}");
         assert_eq!(look(&["fe-a"]), []);
         let [(_, _, reason)] = &look(&["fe-a", "fe-b"])[..] else { panic!("one event") };
-        assert!(reason.ends_with("no partner serves it"), "{reason}");
+        assert!(reason.ends_with("no partner can take over"), "{reason}");
         assert_eq!(look(&[]).iter().filter(|(_, what, _)| what == "LINK-UP").count(), 2);
         assert_eq!(look(&[]), []);
     }

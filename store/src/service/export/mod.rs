@@ -250,7 +250,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("other");
         std::fs::write(&path, "something else").unwrap();
-        assert!(read(&path).unwrap_err().to_string().contains("no export"));
+        assert!(read(&path).unwrap_err().to_string().contains("not a backup or export"));
         let limits = DiskLimits::default();
         let error = export(&folder.path().join("nowhere"), &limits, &path).unwrap_err();
         assert!(matches!(error, ExportError::Nothing(_)), "{error}");

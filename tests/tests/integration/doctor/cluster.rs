@@ -79,7 +79,7 @@ fn faults_of_a_running_cluster_are_found_and_a_healthy_one_has_none() {
 
     cluster.kill("fe-a").unwrap();
     expect_found("a frontend is killed", ("frontends", "COMMUNICATIONS-INTERRUPTED"), outside);
-    expect_found("the same, at the node", ("port", "nothing listens on UDP"), || inside("fe-a"));
+    expect_found("the same, at the node", ("port", "nothing is listening on UDP"), || inside("fe-a"));
     let intruder = UdpSocket::bind(cluster.layout().frontends()[0].1).unwrap();
     expect_found("its port is taken", ("port", &format!("(pid {})", std::process::id())), || inside("fe-a"));
     drop(intruder);
@@ -87,16 +87,20 @@ fn faults_of_a_running_cluster_are_found_and_a_healthy_one_has_none() {
     expect_found("it is started again", ("ranges", "in pool prefixes are closed"), outside);
 
     cluster.kill("store-3").unwrap();
-    expect_found("a store node is killed", ("quorum", "one more failure stops the store"), outside);
+    expect_found("a store node is killed", ("quorum", "one more failure will lose quorum"), outside);
     expect_found("the same", ("reach", "store-3 does not answer"), outside);
-    expect_found("the same, at a frontend", ("reach", "does not reach the store node"), || inside("fe-b"));
+    expect_found("the same, at a frontend", ("reach", "cannot reach the store node"), || inside("fe-b"));
     wrap(&mut cluster, "store-3", &format!("'{}'", preloaded(&file("slow.so"), SLOW).unwrap()));
     cluster.start("store-3").unwrap();
-    expect_found("its disk is slow", ("disk", "store-3: the disk of the data folder is slow"), outside);
+    expect_found(
+        "its disk is slow",
+        ("disk", "store-3: the disk holding the data directory is slow"),
+        outside,
+    );
 
     STORES[1..].iter().for_each(|name| cluster.kill(name).unwrap());
-    expect_found("two store nodes are killed", ("quorum", "no majority"), outside);
-    expect_found("the same, at a frontend", ("process", "no session with the store"), || inside("fe-b"));
+    expect_found("two store nodes are killed", ("quorum", "no quorum"), outside);
+    expect_found("the same, at a frontend", ("process", "not connected to the store"), || inside("fe-b"));
     cluster.kill("store-1").unwrap();
     let (code, report) = outside();
     assert_eq!((code, checks(&report, "ok")), (Some(4), vec!["certificates".to_owned()]), "{report:#}");

@@ -82,7 +82,7 @@ fn a_firewall_that_shuts_one_way_is_found() {
             let rule = format!("add rule inet lab in ip6 saddr fd00:5::{from} tcp dport 7547 drop\n");
             lab.firewall(Node::Store(to), &rule)?;
         }
-        expect_found("one way between store nodes is shut", ("reach", "which answers this machine"), || {
+        expect_found("one way between store nodes is shut", ("reach", "although this machine can"), || {
             doctor_at(lab, Node::Core, &[], Some(&file("admin")))
         });
         Ok(())

@@ -68,5 +68,5 @@ fn a_disk_that_is_slow_or_full_or_hangs_is_found() {
     expect_found("the disk is full", ("disk", "is full"), look);
     disks.free(&data).unwrap();
     disks.freeze(&data).unwrap();
-    expect_found("the disk is frozen", ("disk", "hangs"), look);
+    expect_found("the disk is frozen", ("disk", "has stalled"), look);
 }

@@ -22,7 +22,7 @@ fn rows(served: &str) -> BTreeSet<String> {
 }
 
 /// The page, from the metrics of a leader, a follower and a frontend.
-pub fn page(served: &[String; 3]) -> String {
+pub(crate) fn page(served: &[String; 3]) -> String {
     let [leader, follower, frontend] = served.each_ref().map(|served| rows(served));
     let mut page = heading("Metrics", "`/metrics` and tests/tests/integration/reference/metrics.md")
         + include_str!("metrics.md");

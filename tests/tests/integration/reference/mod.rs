@@ -2,10 +2,10 @@
 
 mod cli;
 mod log_events;
-pub mod metrics;
+pub(crate) mod metrics;
 
 /// Compares a generated file with the committed one, or rewrites it if `LEASEHOLD_WRITE_DOCS` is set.
-pub fn expect_current(file: &str, generated: &str) {
+pub(crate) fn expect_current(file: &str, generated: &str) {
     let path = format!("{}/../{file}", env!("CARGO_MANIFEST_DIR"));
     if std::env::var_os("LEASEHOLD_WRITE_DOCS").is_some() {
         std::fs::write(&path, generated).unwrap();

@@ -64,7 +64,7 @@ fn judge(found: &[String], known: &[&str]) -> Result<()> {
 #[ignore = "needs root"]
 fn the_shadow_beside_kea_finds_what_was_planted() -> Result<()> {
     in_lab("the_shadow_beside_kea_finds_what_was_planted", |lab| {
-        judge(&shadow(lab, &OldServer::kea(lab, None)?)?, &["no longer than `mclt`"])
+        judge(&shadow(lab, &OldServer::kea(lab, None)?)?, &["limited to the `mclt`"])
     })
 }
 
@@ -73,7 +73,7 @@ fn the_shadow_beside_kea_finds_what_was_planted() -> Result<()> {
 fn the_shadow_beside_dhcpd_finds_what_was_planted() -> Result<()> {
     in_lab("the_shadow_beside_dhcpd_finds_what_was_planted", |lab| {
         // On a slow machine cached leases age. dhcpd then keeps its timers, and ours follow what is left.
-        let known = ["no longer than `mclt`", "`cache_threshold`", "T1 and T2: live 25m and 40m"];
+        let known = ["limited to the `mclt`", "`cache_threshold`", "T1 and T2: live 25m and 40m"];
         judge(&shadow(lab, &OldServer::dhcpd(lab)?)?, &known)
     })
 }

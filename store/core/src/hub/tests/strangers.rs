@@ -23,7 +23,7 @@ fn fo_301_a_frontend_that_is_not_named_gets_no_configuration_and_is_let_in_when_
     w.hello(id(1), "fe-x", None);
     w.commit();
     let words = sent_away(&w.take(id(1))).unwrap();
-    assert!(words.contains("does not name frontend `fe-x`") && w.is_closed(id(1)), "{words}");
+    assert!(words.contains("`fe-x` is not in the network configuration") && w.is_closed(id(1)), "{words}");
     w.apply_network(network("fe-a", "fe-x"));
     w.open(id(2), "fe-x");
 }

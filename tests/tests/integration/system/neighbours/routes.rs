@@ -150,6 +150,6 @@ fn the_feed_tells_of_a_wrong_link_a_foreign_revision_and_a_leader_without_follow
         for follower in (1..=3).map(Node::Store).filter(|node| *node != leader) {
             cluster.kill_node(follower)?;
         }
-        feed.wait_output("it hears no leader", PATIENCE)
+        feed.wait_output("this node has no leader", PATIENCE)
     })
 }
