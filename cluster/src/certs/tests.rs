@@ -174,7 +174,7 @@ fn the_command_does_all_of_it() {
     assert!(list.starts_with("revocation list number 4\nsigned by   O=berlin"), "{list}");
     assert!(list.contains(&format!("revoked     serial {serial}, ")), "{list}");
     fs::write(&cert, &fs::read(&cert).unwrap()[..200]).unwrap();
-    assert!(inspect(&cert).unwrap_err().to_string().ends_with("it is cut off: copy it again"));
+    assert!(inspect(&cert).unwrap_err().to_string().ends_with("the file is truncated; copy it again"));
     assert!(command(&["issue", "--dir", ca_text, "--role", "king", "--name", "s1"]).is_err());
 }
 

@@ -41,10 +41,10 @@ pub struct StoreCommand {
     without_waiting: bool,
     /// Shorten the wait after the restore if the network configuration is unchanged.
     ///
-    /// Use this only if, since the backup was taken, the network configuration has not changed and no second
-    /// instance of a running frontend has been started. Pools as large as a /64 then grant ranges
-    /// immediately, and other pools do so once all frontends have reconnected. Under these conditions, no
-    /// address is assigned twice.
+    /// Use this only if, since the backup was taken, the network configuration and host reservations have
+    /// not changed and no second instance of a running frontend has been started. Pools as large as a /64
+    /// then grant ranges immediately, and other pools do so once all frontends have handed over their
+    /// leases. Under these conditions, shortening the wait adds no risk of duplicate assignments.
     #[arg(long, requires = "restore", conflicts_with = "without_waiting")]
     same_network: bool,
 }

@@ -188,7 +188,12 @@ fn cluster(sheet: &mut Sheet, cluster: &ClusterFigures) {
     );
     let NameCounts { done, waiting, taken, refused } = cluster.names;
     let names = [(["done"], done), (["waiting"], waiting), (["taken"], taken), (["refused"], refused)];
-    sheet.gauges("names", "Addresses with a DNS name, by update state", ["state"], names);
+    sheet.gauges(
+        "names",
+        "Addresses with a DNS name, by update state; always 0 on followers",
+        ["state"],
+        names,
+    );
     let live = cluster.frontends.iter().map(|frontend| ([frontend.name.as_str()], frontend.is_live));
     sheet.gauges("partner_live", "1 if the frontend is up", ["frontend"], live);
     let drained = cluster.frontends.iter().map(|frontend| ([frontend.name.as_str()], frontend.is_draining));

@@ -155,7 +155,7 @@ impl Shadow {
             interfaces.iter().map(|interface| capture::open(&interface.name)).collect::<Result<_, _>>()?;
         let (began, (to, heard)) = (Instant::now(), mpsc::sync_channel(QUEUE_LEN));
         let signals = SigSet::from_iter([Signal::SIGINT, Signal::SIGTERM]);
-        signals.thread_block().map_err(|error| format!("cannot wait for signals: {error}"))?;
+        signals.thread_block().map_err(|error| format!("cannot install signal handlers: {error}"))?;
         for (at, socket) in sockets.into_iter().enumerate() {
             let to = to.clone();
             std::thread::spawn(move || capture::listen(&socket, at, began, &to));

@@ -83,7 +83,7 @@ fn each_difference_has_its_reason() {
         (
             "::53",
             "::54",
-            r#"50  solicit on lan: option 23 (dns_servers): live ["2001:db8::53"], Leasehold ["2001:db8::54"]: it comes from [options]"#,
+            r#"50  solicit on lan: option 23 (dns_servers): live ["2001:db8::53"], Leasehold ["2001:db8::54"]: configured in [options]"#,
         ),
         ("mclt = \"1h\"", "mclt = \"10m\"", "the first lease is limited to the `mclt` of pool a"),
         (

@@ -1,5 +1,5 @@
 //! The only clock of the store, tokio's timers aside: CLOCK_BOOTTIME, which counts suspend
-//! (docs/design/safety.md#cluster-time). Nothing is decided by the time of day: it is noted for people.
+//! (docs/design/safety.md#cluster-time). Wall-clock time is recorded only for display.
 
 use leasehold_proto::time::LocalTime;
 use nix::time::{ClockId, clock_gettime};

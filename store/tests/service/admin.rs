@@ -222,7 +222,10 @@ async fn without_a_quorum_nothing_is_read_and_stale_reads_go_on() {
         refused.message().clone_into(&mut words);
     }
     let missing: Vec<&str> = ["s1", "s2", "s3"].into_iter().filter(|name| *name != leader).collect();
-    let expected = format!("1 of 3 store nodes answers, 2 are needed; missing: {}; ", missing.join(", "));
+    let expected = format!(
+        "no quorum: 1 of 3 store nodes is reachable, 2 are needed; missing: {}; ",
+        missing.join(", ")
+    );
     assert!(words.starts_with(&expected) && words.contains("--stale"), "{words}");
     let stale = admin.status(v1::StatusRequest { stale: true }).await.unwrap().into_inner();
     assert_eq!(stale.network_version, 1);
@@ -252,7 +255,8 @@ async fn a_follower_that_is_left_alone_names_who_is_missing_and_answers_stale_re
         }
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
-    let expected = format!("1 of 3 store nodes answers, 2 are needed; missing: {}; ", others.join(", "));
+    let expected =
+        format!("no quorum: 1 of 3 store nodes is reachable, 2 are needed; missing: {}; ", others.join(", "));
     assert!(words.starts_with(&expected) && words.contains("--stale"), "{words}");
     let nodes = admin.list_store_nodes(v1::ListStoreNodesRequest { stale: true }).await.unwrap().into_inner();
     assert!(
@@ -323,7 +327,7 @@ async fn a_drained_frontend_is_told_and_shown_until_it_serves_again() {
     let drain = |frontend: &str, on| v1::DrainFrontendRequest { frontend: frontend.to_owned(), on };
     let unknown = admin.drain_frontend(drain("fe-x", true)).await.unwrap_err();
     assert_eq!(unknown.code(), Code::NotFound);
-    assert_eq!(unknown.message(), "there is no frontend `fe-x`; there are fe-a, fe-b");
+    assert_eq!(unknown.message(), "there is no frontend `fe-x`; available: fe-a, fe-b");
     let drained = admin.drain_frontend(drain("fe-a", true)).await.unwrap().into_inner();
     assert!(
         drained.changed && drained.warnings[0].starts_with("no other frontend serves relationship pair: "),

@@ -64,7 +64,7 @@ async fn fo_706_status_warns_of_a_link_that_nobody_serves() {
         let request = v1::StatusRequest { stale: false };
         warnings = cluster.admin(async |mut admin| admin.status(request).await).await.warnings;
         let is_it = |warning: &String| {
-            warning.starts_with("nobody serves the clients on link lan: fe-a: none of its")
+            warning.starts_with("no frontend serves the clients on link lan: fe-a: it has no usable")
         };
         if warnings.iter().any(is_it) {
             return cluster.stop().await;

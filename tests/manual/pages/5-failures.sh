@@ -45,15 +45,15 @@ serve "$restore" store "${stores[@]}"
 wait_until has_incarnation 2
 wait_until prints ACTIVE admin leases
 
-for founding in "3 $restore" '4 --without-waiting'; do
-    wait_until prints "\"incarnation\": ?$((${founding%% *} - 1))\b" admin --stale --output json status
+for restore in "3 $restore" '4 --without-waiting'; do
+    wait_until prints "\"incarnation\": ?$((${restore%% *} - 1))\b" admin --stale --output json status
     crash store "${stores[@]}"
     rm -f "$WORK/dhcp1/home/state.export"
     run store-export 'log index'
     empty_data_folders
     hand_to_stores "$WORK/dhcp1/home/state.export"
-    serve "${founding#* }" store "${stores[@]}"
-    wait_until has_incarnation "${founding%% *}"
+    serve "${restore#* }" store "${stores[@]}"
+    wait_until has_incarnation "${restore%% *}"
 done
 wait_until is_well
 lease "${relayed[@]}"

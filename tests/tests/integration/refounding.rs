@@ -1,4 +1,4 @@
-//! A store whose disks are lost is founded anew from an export, as docs/guides/recovery.md says.
+//! Restores a store from an export after disk loss, following docs/guides/recovery.md.
 
 use std::fs::{self, File};
 use std::path::Path;

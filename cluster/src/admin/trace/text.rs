@@ -187,7 +187,11 @@ fn lease(lease: &Lease) -> String {
     format!(
         "{} {}, preferred {}, valid {}, pool {pool}, range {}",
         lease.lease,
-        answer.what,
+        match answer.what.as_str() {
+            "left" => "not extended",
+            "given again" => "reassigned",
+            other => other,
+        },
         span(answer.preferred_secs),
         span(answer.valid_secs),
         answer.range

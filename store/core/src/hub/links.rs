@@ -78,7 +78,7 @@ impl fmt::Display for LinkDownReason {
         f.write_str(match self {
             Self::NoCarrier => "it has no usable interface on the link",
             Self::Deaf => "it receives no client messages there, although its partner does",
-            Self::Mute => "it receives client messages there but is not answering them",
+            Self::Mute => "it receives messages there, but its clients are getting no responses",
             Self::NotDraining => "it is up but is not reporting its leases to the store",
         })
     }

@@ -1,4 +1,4 @@
-//! Refuses sessions that are shut out or forgotten (docs/design/safety.md#eviction).
+//! Refuses evicted or unknown sessions (docs/design/safety.md#eviction).
 
 use super::connection::Proposal;
 use super::{ConnectionId, Hub};

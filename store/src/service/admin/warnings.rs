@@ -152,8 +152,8 @@ fn doubled(replica: &Replica) -> impl Iterator<Item = String> {
         sessions.into_iter().filter(move |s| !s.current && !s.closed && current.contains(&s.frontend));
     older.map(|session| {
         format!(
-            "two processes run under the name {}, and only the newer one assigns new leases. Stop the \
-             older one, or give it its own name and certificate",
+            "two processes run under the name {}, and only the last to claim it assigns new leases. Stop the \
+             other, or give it its own name and certificate",
             session.frontend
         )
     })

@@ -99,7 +99,7 @@ pub(super) fn not_committed(error: &ProposeError, metrics: &NodeMetrics) -> Stat
 /// An upgrade is not finished. Names the nodes that are left.
 pub(super) fn older_members(names: &[String]) -> String {
     format!(
-        "upgrade incomplete: configuration changes are blocked until all store nodes run this release; {} \
+        "upgrade incomplete: some changes are blocked until all store nodes run this release; {} \
          {} not upgraded or not reachable",
         names.join(", "),
         if names.len() == 1 { "is" } else { "are" }

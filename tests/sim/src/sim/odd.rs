@@ -1,7 +1,7 @@
 //! Clients that misbehave: rolled back to an old state, cloned, without Elapsed Time, or with a late second Release.
 //!
 //! A message under way can contradict a lease that the same client has by now, and may end it. DHCPv6 cannot tell this
-//! from the client's wish (docs/design/safety.md#guarantees-and-assumptions). So such a lease is not judged while the message
+//! from the client's wish (docs/design/safety.md#guarantees-and-assumptions). So such a lease is not checked while the message
 //! may still arrive.
 
 use super::client::{Association, Doing};

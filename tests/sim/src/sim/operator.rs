@@ -148,7 +148,7 @@ impl World {
                 self.operator.in_force = Some(network.as_ref().clone());
             }
             (Command::ApplyNetwork { .. }, Outcome::NetworkRefused(refusal))
-                if refusal.to_string().contains("` of the network file: ") =>
+                if refusal.to_string().contains("` in the network file: ") =>
             {
                 // A host clashes with one of the store, so the operator gives that edit up.
                 self.counts.host_files_refused += 1;

@@ -1,4 +1,4 @@
-//! Explores the small model of the rules (docs/design/safety.md) exhaustively. With all rules in force nothing may go wrong.
+//! Explores the small model of the rules (docs/design/safety.md) exhaustively. With all rules enabled, nothing may go wrong.
 //! With one mechanism removed something must, unless another mechanism also prevents it.
 //!
 //! `LEASEHOLD_MODEL=large` explores larger worlds as well.

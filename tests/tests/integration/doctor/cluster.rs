@@ -53,6 +53,13 @@ fn faults_of_a_running_cluster_are_found_and_a_healthy_one_has_none() {
     let all = || doctor(&[&file("store-1.toml"), &file("fe-a.toml")], Some(&profile));
     expect_well(&[], all);
 
+    let [two, three] = [1, 2].map(|n| cluster.layout().stores()[n].1.to_string());
+    let text = fs::read_to_string(file("store-1.toml")).unwrap();
+    let swapped = text.replace(&two, "SWAP").replace(&three, &two).replace("SWAP", &three);
+    fs::write(file("swapped.toml"), swapped).unwrap();
+    let remedy = expect_found("two addresses are swapped", ("reach", "but expected"), || inside("swapped"));
+    assert!(remedy.contains("correct the configured address"), "{remedy}");
+
     set_clock(&file("store-2.clock"), 150);
     set_clock(&file("fe-b.clock"), -3630);
     expect_found("a store node's clock is fast", ("clocks", "store-2 is 2m"), outside);
@@ -88,7 +95,7 @@ fn faults_of_a_running_cluster_are_found_and_a_healthy_one_has_none() {
 
     cluster.kill("store-3").unwrap();
     expect_found("a store node is killed", ("quorum", "one more failure will lose quorum"), outside);
-    expect_found("the same", ("reach", "store-3 does not answer"), outside);
+    expect_found("the same", ("reach", "store-3 is unreachable"), outside);
     expect_found("the same, at a frontend", ("reach", "cannot reach the store node"), || inside("fe-b"));
     wrap(&mut cluster, "store-3", &format!("'{}'", preloaded(&file("slow.so"), SLOW).unwrap()));
     cluster.start("store-3").unwrap();

@@ -58,7 +58,7 @@ fn a_new_site_has_no_finding_until_its_link_or_port_fails() {
 
         serving.kill()?;
         let _other_server = lab.inside(machine, || UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 547)))??;
-        expect_found("another program has port 547", ("port", "holds UDP [::]:547"), look);
+        expect_found("another program has port 547", ("port", "is using UDP [::]:547"), look);
         Ok(())
     })
     .unwrap();

@@ -51,7 +51,7 @@ fn shadow(lab: &Lab, old: &OldServer<'_>) -> Result<Vec<String>> {
 /// The planted difference is found for all four kinds of messages, and no other but for these reasons.
 fn judge(found: &[String], known: &[&str]) -> Result<()> {
     let planted =
-        r#"(dns_servers): live ["2001:db8::53"], Leasehold ["2001:db8::35"]: it comes from [options]"#;
+        r#"(dns_servers): live ["2001:db8::53"], Leasehold ["2001:db8::35"]: configured in [options]"#;
     let (of_planted, others): (Vec<_>, Vec<_>) = found.iter().partition(|line| line.contains(planted));
     // A busy machine may lose a message between the shadow and the server.
     let is_known =

@@ -1,7 +1,7 @@
 //! Which slice of a pool may be granted next.
 //!
 //! There are three kinds: slices that were granted before and have no owner now, fresh slices, and slices that were
-//! passed over because another pool held something there (docs/design/safety.md#configuration-changes). The
+//! skipped because another pool held something there (docs/design/safety.md#configuration-changes). The
 //! first kind needs no check: a pool that gets the same addresses later has to wait for the ranges granted here. Slices
 //! of the third kind are checked again in turn, a bounded number at a time. Does not know which session asks.
 

@@ -1,4 +1,4 @@
-//! Shutting out a superseded session that has been silent for long (docs/design/safety.md#eviction).
+//! Evicts a superseded session after a long period without contact (docs/design/safety.md#eviction).
 //!
 //! As long as a session can read acknowledgements, each renewal in the cluster puts off its certain death, and its row
 //! stays. A session that is shut out reads nothing more: the hub refuses it.

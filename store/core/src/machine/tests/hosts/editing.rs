@@ -14,13 +14,10 @@ fn r10_a_host_that_clashes_is_refused_with_the_name_of_the_other() {
     let (mut lab, ..) = serving(host("printer", 1, OUTSIDE));
     lab.configure(&v1::Network { hosts: vec![host("camera", 2, INSIDE)], ..network() });
     for (new, why) in [
-        (host("new", 1, 5), "host `printer` of the store is the same client: keep only one of the two"),
-        (host("new", 3, INSIDE), "is reserved for host `camera` of the network file already"),
-        (host("camera", 3, 5), "host `camera` stands in the network file: change it there"),
-        (
-            host("printer", 3, 5),
-            "there is a host `printer` already: replace it (--replace), or choose another name",
-        ),
+        (host("new", 1, 5), "host `printer` in the store matches the same client: keep only one of the two"),
+        (host("new", 3, INSIDE), "is already reserved for host `camera` in the network file"),
+        (host("camera", 3, 5), "host `camera` is defined in the network file: change it there"),
+        (host("printer", 3, 5), "host `printer` already exists: use --replace, or choose another name"),
     ] {
         let refusal = lab.edit(Command::PutHosts { hosts: vec![new], replace: false }).unwrap_err();
         assert!(refusal.ends_with(why), "{refusal}");
@@ -28,7 +25,7 @@ fn r10_a_host_that_clashes_is_refused_with_the_name_of_the_other() {
     assert_eq!(lab.put(host("printer", 1, OUTSIDE)), Ok(HostChange::Unchanged));
     assert_eq!(lab.remove_host("new"), Err("there is no host `new`".into()));
     let applied = lab.configure(&v1::Network { hosts: vec![host("camera", 1, 5)], ..network() });
-    let why = "host `camera` of the network file: host `printer` of the store is the same client: keep only one of the two";
+    let why = "host `camera` in the network file: host `printer` in the store matches the same client: keep only one of the two";
     assert_eq!(applied.outcomes, [Outcome::NetworkRefused(NetworkRefusal::Invalid(vec![why.into()]))]);
     assert_eq!([5, INSIDE, OUTSIDE].map(|at| lab.access(at)), [None, Some(Open), Some(Open)]);
 }
@@ -63,9 +60,13 @@ fn r10_a_fixed_prefix_covers_no_link_whichever_comes_first() {
         wire
     };
     let refusal = format!("{:?}", lab.machine.check_network(&with_link("fd00:1::/64")));
-    assert!(refusal.contains("host `router` of the store needs a place for fd00:1::/48"), "{refusal}");
+    assert!(refusal.contains("host `router` in the store needs fd00:1::/48"), "{refusal}");
     lab.configure(&with_link("fd00:2::/64"));
-    assert!(lab.put(router("fd00:2::/48")).unwrap_err().contains("covers fd00:2::/64 of link `new`"));
+    assert!(
+        lab.put(router("fd00:2::/48"))
+            .unwrap_err()
+            .contains("contains the on-link prefix fd00:2::/64 of link `new`")
+    );
 }
 
 #[test]
