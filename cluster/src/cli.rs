@@ -60,8 +60,8 @@ enum Command {
     ///
     /// `granted`: the number of addresses or prefixes in the frontend's ranges.
     ///
-    /// `recent demand`, `lasts`: the number of new leases in the last ten minutes, and how long new clients
-    /// can be served at that rate.
+    /// `recent demand`, `enough for`: the number of new leases in the last ten minutes, and how long new
+    /// clients can be served at that rate.
     ///
     /// `autonomy left`, `autonomy`: how much longer the frontend may assign and extend leases without the
     /// store, and the configured limit.

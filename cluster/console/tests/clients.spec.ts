@@ -45,7 +45,7 @@ test("a client's page has its leases, its history and a live trace, and acts on 
   const trace = page.getByRole("log");
   for (const frontend of ["fe-a", "fe-b"]) await expect(trace).toContainText(`${frontend} is tracing`);
   await solicit(site, who);
-  await expect(trace).toContainText("answered with reply");
+  await expect(trace).toContainText("answered with a Reply");
   await expect(trace).toContainText(address);
   await expectUsable(page);
 
@@ -70,7 +70,7 @@ test("a client that gets no lease can be traced", async ({ page, site }) => {
   await page.getByRole("button", { name: "Start trace" }).click();
   await expect(page.getByRole("log")).toContainText("fe-a is tracing");
   await solicit(site, who, "20010db8009900000000000000000001");
-  await expect(page.getByRole("log")).toContainText("link 2001:db8:99::1");
+  await expect(page.getByRole("log")).toContainText("link-address 2001:db8:99::1");
 });
 
 test("text of clients and operators stays text", async ({ page, site }) => {

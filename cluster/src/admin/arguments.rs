@@ -49,6 +49,8 @@ pub(super) enum Action {
     ///
     /// RECOVER: one partner is starting up or shutting down.
     ///
+    /// UNKNOWN: the queried node is not the leader, so it cannot determine which frontends are up.
+    ///
     /// If the store has no quorum, add --stale.
     Status {
         /// Print only problems, and exit with code 7 if there are any.
@@ -67,8 +69,9 @@ pub(super) enum Action {
     /// List leases.
     ///
     /// ACTIVE leases are in use. EXPIRED, RELEASED and PENDING-FREE leases have ended, but cannot be
-    /// reassigned yet. ABANDONED and RESET leases were declined by the client or ended by an operator, and
-    /// cannot be reassigned yet either. FREE leases are available, and show the last client that had them.
+    /// reassigned yet. ABANDONED leases are quarantined after a Decline or an operator action. RESET leases
+    /// are out of quarantine, but cannot be reassigned yet. FREE leases are available, and show the last
+    /// client that had them. FREE-BACKUP is an RFC 8156 state that Leasehold does not use.
     Leases(LeaseFilter),
     /// Show, end or quarantine a lease.
     #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
@@ -119,13 +122,13 @@ pub(super) enum Action {
     /// `epoch`: the session number.
     ///
     /// `session`: normally `current`. A session is `superseded` if the frontend has opened a newer one,
-    /// `terminated` if its process is known to have exited, and `ended` if its autonomy can no longer be
-    /// extended.
+    /// `terminated` if its process is known to have exited, `declared down` after `frontend declare-down`,
+    /// and `ended` if its autonomy can no longer be extended.
     ///
     /// `up`: whether the frontend is sending heartbeats and serving clients (`live` in JSON). A frontend that
     /// is disconnected from the store may still be serving clients.
     ///
-    /// `extended`: when the store last extended the session's autonomy.
+    /// `autonomy renewed`: when the store last extended the session's autonomy.
     ///
     /// `ranges`, `closed`: the number of granted and closed ranges.
     ///
@@ -208,7 +211,7 @@ pub(super) struct LeaseFilter {
     /// Show only leases in this state.
     #[arg(long, value_enum)]
     pub(super) state: Option<StateFilter>,
-    /// Maximum number of leases to list.
+    /// Maximum number of leases to list [default: no limit].
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub(super) limit: u32,
 }
@@ -280,7 +283,7 @@ pub(super) enum FrontendAction {
     Retire {
         /// Frontend name.
         frontend: String,
-        /// Do not ask for confirmation.
+        /// Skip the confirmation prompt (shown only in a terminal).
         #[arg(long)]
         yes: bool,
     },

@@ -48,7 +48,8 @@ fn view(info: v1::AuditInfo) -> CallView {
 fn words(views: &[CallView]) -> String {
     let mut rows = table(["number", "time", "user", "from", "certificate", "request", "subject", "result"]);
     for view in views {
-        let who = view.role.as_ref().zip(view.name.as_ref()).map(|(role, name)| format!("{role} {name}"));
+        let who =
+            view.role.as_ref().zip(view.name.as_ref()).map(|(role, name)| format!("{name} (role {role})"));
         // The last octets of a serial number tell certificates apart.
         let serial =
             view.certificate.as_ref().map(|all| all.get(all.len().saturating_sub(11)..).unwrap_or(all));

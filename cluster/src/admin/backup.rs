@@ -95,11 +95,18 @@ impl BackupArguments {
     }
 }
 
+pub(super) fn written(view: &BackupView) -> String {
+    format!("Wrote and verified the backup {} {}", view.file, contents(view))
+}
+
 pub(super) fn words(view: &BackupView) -> String {
-    let BackupView { file, bytes, cluster, incarnation, applied_index, network_version, lease_records } =
-        view;
+    format!("{} is a valid backup {}", view.file, contents(view))
+}
+
+fn contents(view: &BackupView) -> String {
+    let BackupView { bytes, cluster, incarnation, applied_index, network_version, lease_records, .. } = view;
     format!(
-        "{file} is a valid backup ({}): cluster {cluster}, incarnation {incarnation}, as of log index \
+        "({}): cluster {cluster}, incarnation {incarnation}, as of log index \
          {applied_index}, network version {network_version}, {lease_records} lease records",
         indicatif::HumanBytes(*bytes)
     )

@@ -131,6 +131,7 @@ async fn events(command: &AdminCommand, access: &StoreAccess, after: Option<u64>
         let piece = contact.next(&mut following).await?;
         for event in &piece.events {
             let v1::EventInfo { number, subject, what, reason, .. } = event;
+            let what = super::table::event_label(what);
             let words = format!("{number}  {}  {subject}  {what}  {reason}", moment::text(event.unix_ms));
             print(command, &view::event(event, piece.cluster_time_ms), &words)?;
         }

@@ -48,7 +48,7 @@ pub(super) enum NodeAction {
     Remove {
         /// Node name.
         name: String,
-        /// Do not ask for confirmation.
+        /// Skip the confirmation prompt (shown only in a terminal).
         #[arg(long)]
         yes: bool,
     },
@@ -64,7 +64,7 @@ pub(super) enum NodeAction {
         /// Name of the new node [default: the old node's name].
         #[arg(long, value_name = "NAME")]
         with: Option<String>,
-        /// Do not ask for confirmation.
+        /// Skip the confirmation prompt (shown only in a terminal).
         #[arg(long)]
         yes: bool,
     },

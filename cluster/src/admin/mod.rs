@@ -97,7 +97,7 @@ async fn act(command: &AdminCommand, access: &StoreAccess) -> Result<String, Fai
     let stale = command.stale;
     match &command.action {
         Action::History(asked) => history::act(command, access, asked).await,
-        Action::Backup(backup) => print(command, &backup.take(access, stale).await?, backup::words),
+        Action::Backup(backup) => print(command, &backup.take(access, stale).await?, backup::written),
         Action::Status { check } => {
             let answer =
                 access.call(async |mut store| store.status(v1::StatusRequest { stale }).await).await?;

@@ -32,6 +32,8 @@ pub(super) enum QuarantineAction {
         for_ms: Option<u64>,
     },
     /// Release a quarantined or declined address from quarantine.
+    ///
+    /// If the old lease has not expired yet, the address stays quarantined until it does.
     Unquarantine {
         /// Leased address or delegated prefix.
         #[arg(value_parser = parse_lease)]

@@ -31,7 +31,7 @@ struct WhomArgs {
     link: Option<String>,
     /// Reconfigure all clients with a lease from this pool.
     ///
-    /// Under `[auto]`, specify one part of the pool, such as lan#0.
+    /// Under `[auto]`, specify one shard of the pool, such as lan#0.
     #[arg(long)]
     pool: Option<String>,
     /// Reconfigure all clients.

@@ -86,8 +86,8 @@ pub(super) fn status(view: &StatusView) -> String {
     if view.reservations > 0 {
         let StatusView { fixed_leases, reservations, reservations_waiting, .. } = view;
         facts.add_row([
-            "fixed leases".to_owned(),
-            format!("{fixed_leases} ACTIVE; {reservations} reserved, {reservations_waiting} pending"),
+            "reservations".to_owned(),
+            format!("{reservations} ({fixed_leases} in use, {reservations_waiting} pending)"),
         ]);
     }
     if let Some(until) = view.grants_held_until_ms {
@@ -116,13 +116,14 @@ pub(super) fn status(view: &StatusView) -> String {
         let header = ["relationship", "state", "primary", "up", "secondary", "up", "changed", "reason"];
         let mut relationships = table(header);
         for r in &view.relationships {
+            let up = |live: bool| if r.state == "UNKNOWN" { "unknown".to_owned() } else { yes(live) };
             relationships.add_row([
                 r.name.clone(),
                 r.state.clone(),
                 r.primary.clone(),
-                yes(r.primary_live),
+                up(r.primary_live),
                 or_dash(r.secondary.as_ref()),
-                r.secondary_live.map_or_else(|| "-".to_owned(), yes),
+                r.secondary_live.map_or_else(|| "-".to_owned(), up),
                 if r.since_ms == 0 { "-".to_owned() } else { ago(view.cluster_time_ms, r.since_ms) },
                 or_dash(r.reason.as_ref()),
             ]);
@@ -162,6 +163,11 @@ pub(super) fn lease(view: &LeaseView) -> String {
     let secs = |secs: Option<u32>| {
         secs.map_or_else(|| "infinite".to_owned(), |secs| span_words(u64::from(secs) * 1000))
     };
+    let changed_by = match (&view.frontend, view.epoch) {
+        (Some(frontend), epoch) => format!("{frontend}, epoch {epoch}"),
+        (None, 0) => "the store or an operator".to_owned(),
+        (None, epoch) => format!("an earlier frontend session, epoch {epoch}"),
+    };
     let mut rows = vec![
         ("lease", view.lease.clone()),
         ("state", format!("{}, changed {}", view.state, ago(now, view.state_since_ms))),
@@ -171,7 +177,7 @@ pub(super) fn lease(view: &LeaseView) -> String {
             if view.fixed || view.acked_until_ms == Some(0) {
                 "-".to_owned()
             } else {
-                remaining(view.acked_for_ms)
+                format!("by the store as valid {}", remaining(view.acked_for_ms))
             },
         ),
         (
@@ -186,14 +192,15 @@ pub(super) fn lease(view: &LeaseView) -> String {
         ("last contact", ago(now, view.client_last_contact_ms)),
         ("link", view.link.clone()),
         ("pool", origin(view)),
-        ("changed by", format!("{}, epoch {}", or_dash(view.frontend.as_ref()), view.epoch)),
+        ("changed by", changed_by),
         ("version", view.version.to_string()),
     ];
     if view.in_quarantine {
-        rows.insert(2, ("quarantine", remaining(view.quarantine_for_ms)));
+        let left = remaining(view.quarantine_for_ms);
+        rows.insert(2, ("quarantine", format!("{left} (cannot end before the old lease expires)")));
     }
     if let Some(peer) = view.relay_peer_address {
-        rows.push(("relayed from", peer.to_string()));
+        rows.push(("peer-address", peer.to_string()));
     }
     if let Some(fqdn) = &view.fqdn {
         rows.push(("DNS name", fqdn.clone()));
@@ -272,7 +279,7 @@ pub(super) fn frontends(sessions: &[v1::FrontendInfo]) -> String {
         "epoch",
         "session",
         "up",
-        "extended",
+        "autonomy renewed",
         "ranges",
         "closed",
         "unreported",
@@ -337,6 +344,11 @@ pub(super) fn conflicts(conflicts: &[v1::ConflictInfo], now_ms: u64) -> String {
     text(&rows)
 }
 
+/// The human-readable form of an event's `what`, whose values are stored and stable.
+pub(crate) fn event_label(what: &str) -> &str {
+    if what == "leads" { "elected leader" } else { what }
+}
+
 pub(super) fn events(events: &[v1::EventInfo], now_ms: u64) -> String {
     let mut rows = table(["number", "time", "subject", "event", "reason"]);
     for event in events {
@@ -344,7 +356,7 @@ pub(super) fn events(events: &[v1::EventInfo], now_ms: u64) -> String {
             event.number.to_string(),
             if event.unix_ms == 0 { ago(now_ms, event.at_ms) } else { moment::text(event.unix_ms) },
             event.subject.clone(),
-            event.what.clone(),
+            event_label(&event.what).to_owned(),
             event.reason.clone(),
         ]);
     }

@@ -180,22 +180,19 @@ Next, issue a certificate for each node and user:
         CertsAction::Show { file } => inspect(&file)?,
         CertsAction::Revoke { dir, file, role, name } => {
             let authority = CertificateAuthority::open(&dir)?;
-            let (who, what) = match (file, role, name) {
+            let revoked = match (file, role, name) {
                 (None, Some(role), Some(name)) => {
                     let (who, copies) = authority.revoke_all(role, &name)?;
                     let files: String = copies.iter().map(|file| format!("  {}\n", file.display())).collect();
-                    (
-                        who,
-                        format!(
-                            "these certificates (to revoke any that are not listed, specify their \
-                             files):\n{files}issued to "
-                        ),
+                    format!(
+                        "these certificates issued to {who}:\n{files}To revoke a certificate that is not \
+                         listed, specify its file"
                     )
                 }
-                (file, ..) => (authority.revoke(&file.unwrap_or_default())?, String::new()),
+                (file, ..) => authority.revoke(&file.unwrap_or_default())?.to_string(),
             };
             format!(
-                "Revoked {what}{who}.\nCopy {} to every node, replacing the existing list. Within \
+                "Revoked {revoked}.\nCopy {} to every node, replacing the existing list. Within \
                  seconds, nodes close and reject connections that use a revoked certificate; no restart \
                  is needed.\nIf you revoked a frontend's certificate, also stop the frontend. Otherwise \
                  it keeps serving clients until its autonomy expires.",

@@ -145,7 +145,7 @@ fn words(budget: &BudgetView) -> String {
         "reserve",
         "granted",
         "recent demand",
-        "lasts",
+        "enough for",
         "autonomy left",
         "autonomy",
         "active leases",

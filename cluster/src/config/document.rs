@@ -125,7 +125,11 @@ impl<'d> Table<'d> {
         match value.get_ref().as_str() {
             Some(text) => Some(Located { value: text.to_owned(), at }),
             None => {
-                self.wrong_type(at, key, "a quoted string", value.get_ref());
+                let is_duration =
+                    self.known.iter().any(|known| known.key == key && matches!(known.shape, Shape::Span(_)));
+                let wanted =
+                    if is_duration { "a duration with a unit, such as \"3600s\"" } else { "a quoted string" };
+                self.wrong_type(at, key, wanted, value.get_ref());
                 None
             }
         }

@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::document::Table;
 use super::error::Source;
+use super::outline::Shape;
 use super::span::{parse_span, span_text};
 
 /// `keep` below this is surely a slip, such as `6m` for six months.
@@ -16,6 +17,7 @@ const KEEP_MIN: Duration = Duration::from_secs(3600);
 /// Reads the table, if there is one. `data`: the node's data folder.
 pub(super) fn read(root: &mut Table<'_>, source: &Source, data: &Path) -> Option<HistoryConfig> {
     let mut table = root.table("history")?;
+    table.knows("keep", Shape::Span(None), true);
     let keep = table.required("keep", "specify how long to keep the lease history, such as \"90d\"", |text| {
         let keep = parse_span(text)?;
         if keep < KEEP_MIN {

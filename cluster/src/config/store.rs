@@ -20,6 +20,7 @@ use super::common::{
 use super::document::{Located, Table};
 use super::error::{ConfigErrors, Problems, Source};
 use super::history::{self, HistoryText};
+use super::outline::Shape;
 use super::span::{parse_span, span_text};
 use super::syntax::parse;
 
@@ -204,6 +205,8 @@ fn read_nodes(store: &mut Table<'_>, own: Option<&Located<String>>) -> Vec<Locat
 fn read_raft(root: &mut Table<'_>) -> Timing {
     let default = Timing::default();
     let Some(mut table) = root.table("raft") else { return default };
+    table.knows("heartbeat", Shape::Span(None), false);
+    table.knows("silence", Shape::Span(None), false);
     let heartbeat = table.parsed("heartbeat", parse_span);
     let silence = table.parsed("silence", parse_span);
     let at = |field: &Option<Located<Duration>>, table: &Table<'_>| field.as_ref().map_or(table.at, |f| f.at);

@@ -393,6 +393,15 @@ preference = 0
 }
 
 #[test]
+fn a_duration_needs_a_unit() {
+    let text = errors(
+        "[[link]]\nname = \"lan\"\n[[pool]]\nname = \"one\"\nlink = \"lan\"\n\
+         addresses = \"2001:db8:1::/64\"\nvalid_lifetime = 3600\n",
+    );
+    assert!(text.contains("valid_lifetime: must be a duration with a unit, such as \"3600s\""), "{text}");
+}
+
+#[test]
 fn network_reading_errors_come_all_at_once() {
     let text = r#"
 [[link]]
@@ -416,7 +425,7 @@ buckets = "round-robin"
 "#;
     assert_eq!(
         errors(text),
-        "etc/leasehold.toml:4: link[1].prefixes: 2001:db8:1::1 has bits set past its length of 64; set those bits to zero
+        "etc/leasehold.toml:4: link[1].prefixes: 2001:db8:1::1/64 has host bits set; set those bits to zero
 etc/leasehold.toml:4: link[1].prefixes: must be an array of quoted strings, not an integer
 etc/leasehold.toml:8: pool[1].prefixes: conflicts with `addresses`; use separate pools for addresses and prefixes
 etc/leasehold.toml:10: pool[2].delegated_length: missing; specify the length of the delegated prefixes, such as 56

@@ -62,10 +62,12 @@ pub(crate) fn run(command: &DoctorCommand) -> Result<(), Failure> {
     };
     output::print(command.output.whole(&report, Report::text)?)?;
     if let Ok(source @ (ProfileSource::File(_) | ProfileSource::Context(_))) = command.store.source() {
-        output::tell(format_args!(
-            "Checked the cluster selected by {source}. Run the suggested commands against the same \
-             cluster."
-        ));
+        let advice = if report.findings.is_empty() {
+            ""
+        } else {
+            " Run the suggested commands against the same cluster."
+        };
+        output::tell(format_args!("Checked the cluster selected by {source}.{advice}"));
     }
     match (unasked, report.findings.len()) {
         (Some(failure), _) => Err(failure),

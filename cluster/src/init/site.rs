@@ -126,7 +126,7 @@ impl Site {
             nodes.iter().map(name).collect::<Vec<_>>().join(", ")
         };
         format!(
-            "Wrote the site `{}` to {}:
+            "Wrote the files for cluster `{}` to directory `{}`:
   store nodes   {} (lease history is kept for 90 days)
   frontends     {}
   network.toml  network file for link {}

@@ -216,16 +216,16 @@ fn as_f64(count: u64) -> f64 {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let counted = |n: u64, noun: &str| format!("{n} {noun}{}", if n == 1 { "" } else { "s" });
         writeln!(
             f,
-            "{} exchanges in {:.2} s ({:.0}/s); {} leases assigned ({:.0}/s), {} renewals; {} of {} \
-             clients hold leases",
-            self.exchanges,
+            "{} in {:.2} s ({:.0}/s); {} assigned ({:.0}/s), {}; {} of {} clients hold leases",
+            counted(self.exchanges, "exchange"),
             self.seconds,
             self.exchanges_per_second,
-            self.leases_given,
+            counted(self.leases_given, "lease"),
             self.leases_given_per_second,
-            self.renewals_answered,
+            counted(self.renewals_answered, "renewal"),
             self.clients_bound,
             self.clients
         )?;
@@ -284,7 +284,8 @@ impl fmt::Display for Report {
         }
         let verdict = if self.passed { "PASSED" } else { "FAILED" };
         let wrong: u64 = self.wrong_answers.values().sum();
-        write!(f, "{verdict}: {wrong} invalid responses, {} duplicate assignments", self.double_promises)
+        let why = if self.exchanges == 0 { "no exchange completed; " } else { "" };
+        write!(f, "{verdict}: {why}{wrong} invalid responses, {} duplicate assignments", self.double_promises)
     }
 }
 

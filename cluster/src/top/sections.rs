@@ -6,7 +6,7 @@ use leasehold_proto::time::span_words;
 use leasehold_proto::v1;
 
 use crate::admin::board::{Board, in_use, state_of};
-use crate::admin::table::state_label;
+use crate::admin::table::{event_label, state_label};
 
 /// The cells of a pool's bar.
 const BAR_LEN: u128 = 10;
@@ -93,9 +93,9 @@ fn pools(pools: &[v1::PoolInfo]) -> Section {
 fn events(board: &Board) -> Section {
     let row = |event: &v1::EventInfo| {
         let what = if event.reason.is_empty() {
-            event.what.clone()
+            event_label(&event.what).to_owned()
         } else {
-            format!("{}: {}", event.what, event.reason)
+            format!("{}: {}", event_label(&event.what), event.reason)
         };
         let ago = age(&board.look.status, event.at_ms);
         (event.alarm, vec![event.number.to_string(), ago, event.subject.clone(), what])

@@ -113,7 +113,7 @@ impl Reporter {
                 }
                 News::Liveness { frontend, live: true } => {
                     self.serving.insert(frontend.clone());
-                    tracing::info!(event = "partner_serving", "{frontend}, a partner of {me}, is serving");
+                    tracing::info!(event = "partner_serving", "{me}'s partner {frontend} is serving clients");
                 }
                 News::Liveness { frontend, live: false } => {
                     self.takeovers += u64::from(self.serving.remove(frontend));
@@ -127,7 +127,7 @@ impl Reporter {
                     // it is drained. Restart the partner if the stop was unplanned.
                     tracing::warn!(
                         event = "partner_lost",
-                        "{frontend}, a partner of {me}, is not serving; {then}"
+                        "{me}'s partner {frontend} is not serving clients; {then}"
                     );
                 }
                 News::Loaded => {

@@ -131,8 +131,8 @@ impl Complaints {
         // for each. Check addresses, firewalls and certificates, and that the store has quorum.
         tracing::warn!(
             event = "no_store_node",
-            "no store node has been available for {}: {}. Retrying, and serving clients as far as autonomy \
-             and reserve allow",
+            "no store node has been available for {}: {}. Retrying; run `leasehold frontend-status` to \
+             see whether clients can be served",
             span_words(searching_ms),
             self.words()
         );

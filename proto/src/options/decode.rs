@@ -95,7 +95,7 @@ fn read_prefix(data: &mut &[u8]) -> Result<Value, String> {
     let bits = u128::from_be_bytes(octets);
     match Prefix::containing(bits, len.into()) {
         Ok(prefix) if prefix.bits() == bits => Ok(Value::Text(prefix.to_string())),
-        _ => Err(format!("{} has bits set past its length of {len}", Ipv6Addr::from_bits(bits))),
+        _ => Err(format!("{}/{len} has host bits set", Ipv6Addr::from_bits(bits))),
     }
 }
 

@@ -111,7 +111,7 @@ fn write_prefix4(text: &str, out: &mut Vec<u8>) -> Result<(), String> {
     let address: Ipv4Addr = address.parse().map_err(|_| fail())?;
     let len: u8 = len.parse().ok().filter(|len| *len <= 32).ok_or_else(fail)?;
     if has_host_bits4(address, len) {
-        return Err(format!("{address} has bits set past its length of {len}; set them to zero"));
+        return Err(format!("{address}/{len} has host bits set; set them to zero"));
     }
     out.push(len);
     out.extend(address.octets());

@@ -20,7 +20,7 @@ pub enum PrefixError {
     #[error("a prefix length must be from 0 to 128, not {0}")]
     Length(u32),
     /// Bits past the length are set.
-    #[error("{0} has bits set past its length of {1}")]
+    #[error("{0}/{1} has host bits set")]
     HostBits(Ipv6Addr, u8),
 }
 

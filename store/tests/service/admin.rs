@@ -336,7 +336,7 @@ async fn a_drained_frontend_is_told_and_shown_until_it_serves_again() {
     assert!(!admin.drain_frontend(drain("fe-a", true)).await.unwrap().into_inner().changed);
     a.until(&cluster, "it is told", |f| f.draining).await;
     let status = admin.status(v1::StatusRequest { stale: false }).await.unwrap().into_inner();
-    assert!(status.relationships[0].reason.contains("fe-a is being drained"), "{status:?}");
+    assert!(status.relationships[0].reason.contains("fe-a is drained"), "{status:?}");
     assert!(
         status.warnings[0].starts_with("no frontend serves the new clients of relationship pair: "),
         "{status:?}"

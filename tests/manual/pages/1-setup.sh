@@ -29,7 +29,7 @@ for number in 1 2 3; do add_machine dhcp$number 1$number; done
 stores=(dhcp1 dhcp2 dhcp3)
 site=$WORK/desk/etc/leasehold
 machine=desk
-run '--store' 'Wrote the site'
+run '--store' 'Wrote the files'
 keep 'cd /etc/leasehold'
 run 'scp -r machines'
 for host in "${stores[@]}"; do run "ssh root@$host"; done

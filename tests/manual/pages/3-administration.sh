@@ -61,7 +61,7 @@ look /livez ok
 look /readyz ok
 machine=desk
 look 'status --check' 'no problems found'
-look 'admin events' leads
+look 'admin events' 'elected leader'
 look 'events --after' NORMAL
 for what in events leases pools; do
     serve "follow $what" follow desk

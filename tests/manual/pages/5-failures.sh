@@ -26,14 +26,14 @@ serve 'leasehold frontend' frontend dhcp2
 wait_until is_well
 
 page docs/guides/recovery.md desk
-run 'backup site.backup' 'is a valid backup'
+run 'backup site.backup' 'Wrote and verified'
 run 'backup --check' 'is a valid backup'
 
 machine=dhcp1
 crash store dhcp2 dhcp3
 machine=desk look '--stale status' 'store nodes are unreachable'
 crash store dhcp1
-look frontend-status 'has been unreachable'
+look frontend-status 'has been disconnected'
 lease "${relayed[@]}"
 
 # The page restores a backup and an export with the same command. Its comment distinguishes it from --without-waiting.

@@ -79,14 +79,14 @@ fn fo_904_fo_911_with_all_stores_dead_the_budget_falls_by_each_client_served_and
     }
     let (code, said) = frontend_status(&cluster.layout().status_socket("fe-a"), &[]);
     assert_eq!(code, Some(0), "{said}");
-    assert!(said.starts_with("fe-a: The store has been unreachable for "), "{said}");
+    assert!(said.starts_with("fe-a: This frontend has been disconnected from the store for "), "{said}");
     assert!(said.contains("/56 prefixes") && said.contains("autonomy left"), "{said}");
     println!("{said}");
     for frontend in FRONTENDS {
         let log = std::fs::read_to_string(cluster.layout().log_file(frontend)).unwrap();
         let told = |line: &str| {
             line.contains("WARN")
-                && line.contains("The store has been unreachable")
+                && line.contains("This frontend has been disconnected from the store")
                 && line.contains("addresses:")
         };
         assert!(log.lines().any(told), "{log}");

@@ -30,7 +30,7 @@ pub(super) struct Filter {
     /// Show only reservations that are waiting to take effect or to end.
     #[arg(long)]
     waiting: bool,
-    /// List at most N reservations and N pending changes.
+    /// List at most N reservations and N pending changes [default: no limit].
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     limit: usize,
 }

@@ -73,7 +73,8 @@ impl WaitView {
         let when = match longest(self.waits_for.iter().filter(|obstacle| !obstacle.heard)) {
             Some(0) => "shortly".to_owned(),
             Some(ms) => format!("within {}", span_words(ms)),
-            None => "only after `frontend declare-down` or `lease free`".to_owned(),
+            None => "only after `leasehold admin frontend declare-down` or `leasehold admin lease free`"
+                .to_owned(),
         };
         if self.served {
             let duid = self.holder_duid.as_deref().unwrap_or_default();
@@ -89,7 +90,8 @@ impl WaitView {
             line += &format!(": waiting for {}", reasons.join(", and for "));
         }
         if self.waits_for.iter().any(|obstacle| obstacle.kind == "lease") {
-            line += ". If that client has left permanently, use `lease free` to end its lease";
+            line += ". If that client has left permanently, run `leasehold admin lease free` on its lease \
+                     (this risks a duplicate assignment if the lease is still in use)";
         }
         if let Some(duid) = &self.holder_duid {
             line += &format!(". If client {duid} is this host, it is already being served");

@@ -78,7 +78,7 @@ pub(super) struct ApplyOptions {
     /// Validate and show the changes without applying them.
     #[arg(long)]
     dry_run: bool,
-    /// Fail if an operator has applied a version newer than N.
+    /// Fail if an operator has applied a version newer than N [default: no check].
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     expected_version: u64,
     /// Apply only the changes for this relationship.
@@ -91,7 +91,9 @@ pub(super) struct ApplyOptions {
     /// Reason for the change, shown by `network history`.
     #[arg(long, value_name = "TEXT")]
     note: Option<String>,
-    /// Do not ask for confirmation, even if clients would lose their leases or their server.
+    /// Skip the confirmation prompt (shown only in a terminal).
+    ///
+    /// The change is then applied even if clients would lose their leases or their server.
     #[arg(long)]
     yes: bool,
 }

@@ -139,7 +139,7 @@ pub(super) fn versions(versions: &[v1::NetworkVersionInfo]) -> String {
 fn pool_changes(view: &AppliedView) -> impl Iterator<Item = String> {
     view.changes.iter().map(|change| {
         let run_out = format!(
-            "{} will expire because they are outside every pool on their link (clients get new leases on \
+            "{} will expire because they match no pool on their link (clients get new leases on \
              renewal, if available)",
             change.run_out
         );

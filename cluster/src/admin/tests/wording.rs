@@ -29,6 +29,23 @@ fn what_is_over_and_what_is_not_counted_say_so() {
 }
 
 #[test]
+fn frontends_are_not_shown_as_down_when_their_state_is_unknown() {
+    let mut answer = v1::StatusAnswer { relationships: vec![Default::default()], ..Default::default() };
+    for (state, is_unknown) in [("UNKNOWN", true), ("PARTNER-DOWN", false)] {
+        answer.relationships[0].state = state.into();
+        assert_eq!(table::status(&view::StatusView::of(&answer)).contains("unknown"), is_unknown);
+    }
+}
+
+#[test]
+fn an_ended_lease_explains_its_quarantine() {
+    let lease =
+        view::LeaseView { frontend: None, epoch: 0, in_quarantine: true, ..view::LeaseView::of(&info()) };
+    let text = table::lease(&lease);
+    assert!(text.contains("the store or an operator") && text.contains("old lease expires"), "{text}");
+}
+
+#[test]
 fn a_pool_that_takes_no_new_clients_says_why() {
     let pool = v1::PoolInfo { renew_only: true, waits_after_restore: true, ..Default::default() };
     let views = view::pools(&v1::ListPoolsAnswer { pools: vec![pool], cluster_time_ms: 0 });

@@ -110,19 +110,28 @@ fn sec_07_a_block_says_what_came_what_was_decided_and_why_and_hostile_text_is_es
         lines,
         [
             "01:01:01.042 fe-a #9 (after #7) request 010203 from fe80::1 on eth0, re-evaluated",
-            "    decision  answered with reply: the partner is not live (partner_down)",
+            "    decision  answered with a Reply: the partner is not live (partner_down)",
             "    client    duid 0001aa",
-            "    relay     link -, peer -, interface-id 1b5b324a",
+            "    relay     link-address -, peer-address -, interface-id 1b5b324a",
             "    requested ia_na 7: 2020:2020:2020:2020:2020:2020:2020:2020; options 23 24",
             "    link      lan (by interface), relationship pair",
             "    ia_na 7   2020:2020:2020:2020:2020:2020:2020:2020 new, preferred 30 s, valid forever, \
-             pool p\\u{9b}31m, range own; T1 15 s, T2 24 s",
+             pool p\\u{9b}31m, in this frontend's range; T1 15 s, T2 24 s",
             "    ia_pd 8   status 6 no prefixes available",
             "    options   23; omitted (too long): 24",
             "    note      R5: \\u{1b}]0;owned\\u{7}",
         ]
     );
     assert!(text.is_ascii() && !text.contains('\u{1b}'));
+}
+
+#[test]
+fn a_held_message_is_shown_without_codes() {
+    let mut held = event();
+    held.decision = "kept".into();
+    held.answer.clear();
+    let text = text::block(&line(Body::Event(held)));
+    assert!(text.contains("decision  held: the partner is not live\n"), "{text}");
 }
 
 #[test]

@@ -84,20 +84,39 @@ fn occasion_label(occasion: &str) -> &str {
         "partner-had-its-time" => "timed out waiting for the partner",
         "partner-gave-no-sign" => "no binding update from the partner",
         "range-came" => "range granted",
+        "no-range-in-time" => "timed out waiting for a range",
+        "partner-had-two-seconds" => "two-second hold ended",
+        "caught-up" => "after waiting for missed updates",
+        "looked-up" => "after waiting for a store lookup",
+        "decided" => "adoption query completed",
+        "held-answer" => "outcome of the held Reply",
         other => other,
     }
 }
 
 fn decision(event: &Event) -> String {
-    let mut out = event.decision.clone();
+    let mut out = match event.decision.as_str() {
+        "kept" => "held",
+        "not-sent" => "not sent",
+        other => other,
+    }
+    .to_owned();
     if let Some(answer) = &event.answer {
         let rapid = if event.rapid_reply { " (rapid commit)" } else { "" };
+        let answer = match answer.as_str() {
+            "advertise" => "an Advertise",
+            "reply" => "a Reply",
+            other => other,
+        };
         let _ = write!(out, " with {answer}{rapid}");
     }
     match (event.reason.as_str(), event.text.as_str()) {
         ("", "") => {}
         (reason, "") => {
             let _ = write!(out, ": {reason}");
+        }
+        (_, text) if event.decision == "kept" => {
+            let _ = write!(out, ": {text}");
         }
         (reason, text) => {
             let _ = write!(out, ": {text} ({reason})");
@@ -124,8 +143,8 @@ fn relay_text(relay: &Relay) -> String {
     let address =
         |address: Option<std::net::Ipv6Addr>| address.map_or_else(|| "-".to_owned(), |a| a.to_string());
     let mut parts = vec![
-        format!("link {}", address(relay.link_address)),
-        format!("peer {}", address(relay.peer_address)),
+        format!("link-address {}", address(relay.link_address)),
+        format!("peer-address {}", address(relay.peer_address)),
     ];
     for (what, value) in [
         ("interface-id", &relay.interface_id),
@@ -185,7 +204,7 @@ fn lease(lease: &Lease) -> String {
     let Some(answer) = &lease.answer else { return lease.lease.clone() };
     let pool = answer.pool.as_deref().unwrap_or("none");
     format!(
-        "{} {}, preferred {}, valid {}, pool {pool}, range {}",
+        "{} {}, preferred {}, valid {}, pool {pool}, {}",
         lease.lease,
         match answer.what.as_str() {
             "left" => "not extended",
@@ -194,7 +213,12 @@ fn lease(lease: &Lease) -> String {
         },
         span(answer.preferred_secs),
         span(answer.valid_secs),
-        answer.range
+        match answer.range.as_str() {
+            "own" => "in this frontend's range".to_owned(),
+            "closed" => "in a closed range".to_owned(),
+            "nobody" => "not in a granted range".to_owned(),
+            partner => format!("in {partner}'s range"),
+        }
     )
 }
 

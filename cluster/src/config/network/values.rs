@@ -64,7 +64,7 @@ pub(super) fn parse_prefix(text: &str) -> Result<Prefix, String> {
         .split_once('/')
         .ok_or_else(|| format!("`{text}` has no prefix length; use the form ADDRESS/LENGTH"))?;
     text.parse::<Prefix>().map_err(|error| {
-        let host_bits = address.parse::<Ipv6Addr>().is_ok() && error.contains("bits set past");
+        let host_bits = address.parse::<Ipv6Addr>().is_ok() && error.contains("host bits set");
         if host_bits { format!("{error}; set those bits to zero") } else { error }
     })
 }

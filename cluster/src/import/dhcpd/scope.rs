@@ -119,7 +119,7 @@ impl<'s> Scope<'s> {
             (RAPID_COMMIT, _) if is_global => self.rapid_commit = true,
             (SERVER_ID, _) if is_global => self.server_id = Some(data),
             (_, Some(reserved)) => {
-                return Err(format!("option {code} cannot be configured here: {}", reserved.what));
+                return Err(format!("cannot import option {code} here ({})", reserved.what));
             }
             // HTTP boot needs Vendor Class in the answer.
             _ if !is_requestable(code) && !is_global => {

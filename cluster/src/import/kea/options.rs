@@ -96,8 +96,7 @@ impl<'k> Definitions<'k> {
         if let Some(reserved) =
             catalogue::reserved(definition.code).filter(|_| space == TOP && definition.code != PREFERENCE)
         {
-            return node
-                .refuse(format!("option {} cannot be configured: {}", definition.code, reserved.what));
+            return node.refuse(format!("cannot import option {} ({})", definition.code, reserved.what));
         }
         let text = node.text("data").unwrap_or_default();
         let data = if node.flag("csv-format") == Some(false) || definition.types == ["binary"] {

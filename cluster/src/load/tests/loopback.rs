@@ -157,6 +157,8 @@ fn one_address_for_two_clients_is_a_failure() {
     assert!(!report.passed);
     assert!(report.double_examples[0].contains("while client"), "{report}");
     assert!(report.to_string().ends_with("0 invalid responses, 2 duplicate assignments"), "{report}");
+    let text = crate::load::report::Report { exchanges: 0, leases_given: 1, ..report }.to_string();
+    assert!(text.contains("FAILED: no exchange completed") && text.contains("; 1 lease assigned"), "{text}");
 }
 
 #[test]

@@ -59,10 +59,11 @@ fn fo_904_the_sentence_says_who_is_served_for_how_long_and_where_room_runs_out_f
     budget.untold_leases = 7;
     assert_eq!(
         budget.sentence(),
-        "The store has been unreachable for 12m. New clients can be served from 2 of 2 pools for at least \
-         4h; homes has the lowest reserve, 30 free (enough for 5m at the current rate). Existing leases in \
-         homes can be extended for another 4h; after that, renewals are limited to the remaining lifetime \
-         acknowledged by the store (at most 1d 6h). 7 leases have not been reported to the store yet."
+        "This frontend has been disconnected from the store for 12m. New clients can be served from 2 of 2 \
+         pools for at least 4h; pool homes has the lowest reserve, 30 free (enough for 5m at the current \
+         rate). Existing leases in homes can be extended for another 4h; after that, renewals are limited \
+         to the remaining lifetime acknowledged by the store (at most 1d 6h). 7 leases have not been \
+         reported to the store yet."
     );
     assert_eq!(
         budget.pool_words(),
@@ -76,7 +77,7 @@ fn fo_904_with_the_store_in_reach_it_says_what_would_be_without() {
     assert_eq!(
         budget.sentence(),
         "The store is reachable. New clients could be served without the store from 1 of 1 pool for an \
-         unlimited time; lan has the lowest reserve, 100 free."
+         unlimited time; pool lan has the lowest reserve, 100 free."
     );
     assert_eq!(budget.out_of_reach_for(), None);
 }
@@ -86,9 +87,9 @@ fn fo_911_past_autonomy_it_says_what_known_leases_still_get_and_why_nobody_else_
     let mut budget = budget(100_000, Some(10_000), vec![pool(1, "lan", 90, Duration::ZERO)]);
     assert_eq!(
         budget.sentence(),
-        "The store has been unreachable for 1d 1h. New clients cannot be served: this frontend's \
-         `autonomy` has expired. Existing leases cannot be extended: renewals are limited to the remaining \
-         lifetime acknowledged by the store (at most 1d 6h)."
+        "This frontend has been disconnected from the store for 1d 1h. New clients cannot be served: this \
+         frontend's `autonomy` has expired. Existing leases cannot be extended: renewals are limited to the \
+         remaining lifetime acknowledged by the store (at most 1d 6h)."
     );
     budget.is_superseded = true;
     assert!(budget.sentence().contains("a newer process is running"), "{}", budget.sentence());

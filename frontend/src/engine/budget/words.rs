@@ -27,7 +27,7 @@ impl SurvivalBudget {
         let why = self.store_problem.as_ref().map_or_else(String::new, |problem| format!(": {problem}"));
         let mut parts = vec![match (self.store, self.out_of_reach_for()) {
             (StoreReach::OutOfReach { was_reached: true, .. }, Some(span)) => {
-                format!("The store has been unreachable for {}{why}.", words(span))
+                format!("This frontend has been disconnected from the store for {}{why}.", words(span))
             }
             // A node may have answered and refused the session, so do not say that none answers.
             (StoreReach::OutOfReach { .. }, Some(span)) if self.store_problem.is_some() => {
@@ -70,8 +70,8 @@ impl SurvivalBudget {
             None => String::new(),
         };
         format!(
-            "New clients {verb} served{without} from {k} of {n} {noun} for {at_least}{span}; {} has the \
-             lowest reserve, {} free{lasts}.",
+            "New clients {verb} served{without} from {k} of {n} {noun} for {at_least}{span}; pool {} has \
+             the lowest reserve, {} free{lasts}.",
             least.name, least.new_leases
         )
     }

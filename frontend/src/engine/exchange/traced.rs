@@ -124,7 +124,7 @@ pub(super) fn server(event: &mut TraceEvent, relationship: &Relationship) {
 pub(super) fn waits(event: &mut TraceEvent, waiting: &Waiting) {
     let (reason, text) = match waiting {
         Waiting::Partner { partner, .. } => {
-            ("partner", format!("deferred to {partner}; held for two seconds"))
+            ("partner", format!("waiting up to two seconds for partner {partner} to respond"))
         }
         Waiting::LookUp(_) => {
             ("look-up", "leases are still loading; looking up this client in the store".to_owned())

@@ -182,7 +182,7 @@ impl TraceLog {
         "kept".clone_into(&mut event.decision);
         if event.reason.is_empty() {
             "partner".clone_into(&mut event.reason);
-            "still deferred to the partner; the message is held".clone_into(&mut event.text);
+            "still waiting for the partner to respond".clone_into(&mut event.text);
         }
         if self.waiting.len() >= WAITING_MAX {
             self.waiting.pop_front();

@@ -63,7 +63,7 @@ async fn fo_904_the_socket_tells_of_the_stores_loss_of_each_new_client_and_of_it
         !view.store.in_reach && view.pools[0].known.as_ref().is_some_and(|known| known.active == 1)
     })
     .await;
-    assert!(lost.store.was_reached && lost.summary.contains("has been unreachable"), "{}", lost.summary);
+    assert!(lost.store.was_reached && lost.summary.contains("has been disconnected"), "{}", lost.summary);
     let before = &lost.pools[0];
     assert!(before.autonomy_left_ms < before.autonomy_ms);
     for number in 2..=4 {

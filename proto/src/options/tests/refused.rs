@@ -47,7 +47,7 @@ fn errors_say_where_in_the_value_and_what_to_write() {
             list([table([("port", number(1))])]),
             "unknown field `port`; expected one of `priority`",
         ),
-        ("softwire_source_binding", text("2001:db8::1/56"), "bits set past its length"),
+        ("softwire_source_binding", text("2001:db8::1/56"), "host bits set"),
         ("boot_file_parameters", texts([""]), "item 1: is empty"),
         ("vendor_options", table([("08", table([]))]), "08: is not an enterprise number"),
         (
@@ -120,7 +120,7 @@ fn data_in_another_form_than_its_own_is_refused() {
     assert!(refused(32, "00000001").contains("must be from 600"));
     assert!(refused(82, "0000003c00").contains("trailing bytes"));
     assert!(refused(103, "6100").contains("NUL"));
-    assert!(refused(137, "3c 20010db800000008").contains("bits set past"));
+    assert!(refused(137, "3c 20010db800000008").contains("host bits set"));
     assert!(refused(17, "0000").contains("enterprise"));
     assert!(refused(17, "00000001 0002 0000 0001 0000").contains("out of order"));
     assert!(refused(94, "").contains("is missing"));

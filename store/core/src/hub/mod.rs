@@ -446,7 +446,9 @@ impl Hub {
         let refused = Refused {
             reason: RefusalReason::NotLeader,
             detail: match &self.leader_address {
-                Some(address) => format!("this store node is not the leader; the leader is {address}"),
+                Some(address) => {
+                    format!("this store node is not the leader; the last known leader is {address}")
+                }
                 None => "this store node is not the leader, and no leader is known".to_owned(),
             },
             leader_address: self.leader_address.clone(),

@@ -43,7 +43,7 @@ impl PartnerStatus {
             Self::Serving => "is up",
             Self::Loading => "is starting or stopping",
             Self::Unheard => "is down or disconnected (no heartbeat)",
-            Self::Draining => "is being drained",
+            Self::Draining => "is drained",
             Self::Stopped => "stopped cleanly",
             Self::DeclaredDown => "was declared down",
             Self::NeverSeen => "has never connected",

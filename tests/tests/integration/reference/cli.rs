@@ -13,7 +13,8 @@ fn argument(arg: &Arg) -> String {
             let about = value.get_help().map(|about| format!(": {about}")).unwrap_or_default();
             help += &format!("\n\n`{}`{about}", value.get_name());
         }
-        for default in arg.get_default_values().iter().filter(|default| !default.is_empty()) {
+        let is_shown = !arg.is_hide_default_value_set();
+        for default in arg.get_default_values().iter().filter(|default| is_shown && !default.is_empty()) {
             help += &format!("\n\nDefault: `{}`", default.display());
         }
     }

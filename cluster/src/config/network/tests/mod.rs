@@ -242,7 +242,7 @@ n.toml:4: class[1].link_layer: `5g` is not a link-layer address; use the form 52
 n.toml:5: class[1].architecture: must be integers from 0 to 65535
 n.toml:6: class[1].relay: `fe-a` is not an IPv6 address
 n.toml:7: class[1].user_class: must be an array ([\"…\", \"…\"]), not an integer
-n.toml:9: server.relays: 2001:db8::1 has bits set past its length of 32; set those bits to zero
+n.toml:9: server.relays: 2001:db8::1/32 has host bits set; set those bits to zero
 n.toml:10: server.answer_octets: must be from 1280 to 1500, not 100"
     );
     let text = format!("[[class]]\nname = \"c\"\narchitecture = []\n{LEAST}");
