@@ -479,19 +479,15 @@ fn fo_906_the_wall_clock_of_one_store_node_is_a_day_ahead() {
         Ok(Setup { wrapped: vec![(victim, words.map(|word: String| word.into()).to_vec())], ..setup() })
     };
     let happen = |site: &mut Site<'_>| {
-        // Kills leaders until the node leads, so that cluster time advances by its clock, and later by another node's.
-        let mut elections = 0;
-        while site.cluster.leader()? != victim {
-            ensure!(elections < 12, "{victim} is not elected");
-            site.cluster.move_leader()?;
-            elections += 1;
-        }
+        // Cluster time must advance by this node's clock first, and then by another node's.
+        site.cluster.admin(&["nodes", "lead", "store-3"])?;
+        ensure!(site.cluster.leader()? == victim, "{victim} is not the leader");
         site.go_on(LASTING);
         site.cluster.kill_node(victim)?;
         site.go_on(LASTING);
         site.cluster.run(victim)?;
         site.cluster.wait_caught_up(victim)?;
-        Ok(format!("{elections} elections until it led"))
+        Ok(String::new())
     };
     judge(&failure, ahead, happen).unwrap_or_else(|error| panic!("{error:?}"));
 }
