@@ -8,6 +8,7 @@
 pub mod convert;
 #[cfg(test)]
 mod documented;
+pub mod event;
 pub mod expression;
 pub mod feed;
 pub mod histogram;

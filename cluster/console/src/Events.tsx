@@ -6,8 +6,8 @@ export function Events() {
   const { events } = useCluster();
   const [filter, setFilter] = useState("");
   const [onlyAlarms, setOnlyAlarms] = useState(false);
-  const fits = ({ subject, what, reason, alarm }: ClusterEvent) =>
-    (alarm || !onlyAlarms) && `${subject} ${what} ${reason}`.toLowerCase().includes(filter.trim().toLowerCase());
+  const fits = ({ subject, label, reason, alarm }: ClusterEvent) =>
+    (alarm || !onlyAlarms) && `${subject} ${label} ${reason}`.toLowerCase().includes(filter.trim().toLowerCase());
   return (
     <>
       <h1>Events</h1>
@@ -39,7 +39,7 @@ export function EventList({ events }: { events: ClusterEvent[] }) {
           <li key={event.number}>
             <time className="quiet">{moment(event.time)}</time>
             <span>
-              {event.alarm && <span className="tag bad">alarm</span>} <strong>{event.subject}</strong> {event.what}
+              {event.alarm && <span className="tag bad">alarm</span>} <strong>{event.subject}</strong> {event.label}
               {event.reason && <span className="quiet">: {event.reason}</span>}
             </span>
           </li>

@@ -51,7 +51,7 @@ export interface ClusterEvent {
   number: number;
   time: string | null;
   subject: string;
-  what: string;
+  label: string;
   reason: string;
   alarm: boolean;
 }

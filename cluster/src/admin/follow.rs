@@ -6,6 +6,7 @@ use std::net::Ipv6Addr;
 use std::time::Duration;
 
 use clap::Subcommand;
+use leasehold_proto::event::event_label;
 use leasehold_proto::feed::FeedError;
 use leasehold_proto::time::span_words;
 use leasehold_proto::v1::{self, lease_selection::By, watch_leases_request::From};
@@ -131,7 +132,7 @@ async fn events(command: &AdminCommand, access: &StoreAccess, after: Option<u64>
         let piece = contact.next(&mut following).await?;
         for event in &piece.events {
             let v1::EventInfo { number, subject, what, reason, .. } = event;
-            let what = super::table::event_label(what);
+            let what = event_label(what);
             let words = format!("{number}  {}  {subject}  {what}  {reason}", moment::text(event.unix_ms));
             print(command, &view::event(event, piece.cluster_time_ms), &words)?;
         }

@@ -3,6 +3,7 @@
 //! Lays out the store's answers, or views of them, as text without escape sequences, so that it can be piped.
 
 use comfy_table::{Table, presets};
+use leasehold_proto::event::event_label;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::time::span_words;
 use leasehold_proto::v1;
@@ -344,11 +345,6 @@ pub(super) fn conflicts(conflicts: &[v1::ConflictInfo], now_ms: u64) -> String {
     text(&rows)
 }
 
-/// The human-readable form of an event's `what`, whose values are stored and stable.
-pub(crate) fn event_label(what: &str) -> &str {
-    if what == "leads" { "elected leader" } else { what }
-}
-
 pub(super) fn events(events: &[v1::EventInfo], now_ms: u64) -> String {
     let mut rows = table(["number", "time", "subject", "event", "reason"]);
     for event in events {
@@ -356,7 +352,7 @@ pub(super) fn events(events: &[v1::EventInfo], now_ms: u64) -> String {
             event.number.to_string(),
             if event.unix_ms == 0 { ago(now_ms, event.at_ms) } else { moment::text(event.unix_ms) },
             event.subject.clone(),
-            event_label(&event.what).to_owned(),
+            event_label(&event.what),
             event.reason.clone(),
         ]);
     }

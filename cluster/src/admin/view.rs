@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 
+use leasehold_proto::event::event_label;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::v1;
 use leasehold_store::history::moment_text;
@@ -224,6 +225,7 @@ pub(super) fn event(info: &v1::EventInfo, now_ms: u64) -> JsonRecord {
         ("ago_ms", now_ms.saturating_sub(info.at_ms).into()),
         ("subject", info.subject.as_str().into()),
         ("what", info.what.as_str().into()),
+        ("label", event_label(&info.what).into()),
         ("reason", info.reason.as_str().into()),
         ("time", (info.unix_ms > 0).then(|| moment_text(info.unix_ms)).flatten().into()),
         ("alarm", info.alarm.into()),

@@ -2,11 +2,12 @@
 
 use std::cmp::Reverse;
 
+use leasehold_proto::event::event_label;
 use leasehold_proto::time::span_words;
 use leasehold_proto::v1;
 
 use crate::admin::board::{Board, in_use, state_of};
-use crate::admin::table::{event_label, state_label};
+use crate::admin::table::state_label;
 
 /// The cells of a pool's bar.
 const BAR_LEN: u128 = 10;
@@ -93,7 +94,7 @@ fn pools(pools: &[v1::PoolInfo]) -> Section {
 fn events(board: &Board) -> Section {
     let row = |event: &v1::EventInfo| {
         let what = if event.reason.is_empty() {
-            event_label(&event.what).to_owned()
+            event_label(&event.what)
         } else {
             format!("{}: {}", event_label(&event.what), event.reason)
         };

@@ -5,6 +5,7 @@
 
 use super::clock;
 use super::replica::Replica;
+use leasehold_proto::event::event_label;
 use leasehold_proto::v1;
 use leasehold_store_core::hub::JournalEvent;
 use leasehold_store_core::machine::{Command, EVENTS_MAX, FORMAT_VERSION};
@@ -16,13 +17,14 @@ impl Replica {
     }
 
     pub(super) fn note(&mut self, JournalEvent { at, subject, what, reason, is_alarm }: JournalEvent) {
+        let label = event_label(&what);
         if is_alarm {
             // Log reference: A cluster event needs attention. `what` identifies it, for example
             // COMMUNICATIONS-INTERRUPTED, PARTNER-DOWN, LINK-DOWN, a full pool or an operator override. Run
             // `leasehold admin status --check` to see whether the problem persists.
-            tracing::warn!(event = "alarm", subject, what, reason, "cluster event needs attention");
+            tracing::warn!(event = "alarm", subject, what, reason, "{subject}: {label}");
         } else {
-            tracing::info!(event = "state_changed", subject, what, reason, "cluster event");
+            tracing::info!(event = "state_changed", subject, what, reason, "{subject}: {label}");
         }
         if self.unnoted.len() == EVENTS_MAX {
             self.unnoted.pop_front();

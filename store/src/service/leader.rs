@@ -156,7 +156,7 @@ impl Leader {
         tracing::info!(
             event = "following",
             term = now.term,
-            leader = address.as_deref().unwrap_or("nobody"),
+            leader = address.as_deref().unwrap_or("unknown"),
             "this node is now a follower"
         );
         lock(&self.replica).follow(address);

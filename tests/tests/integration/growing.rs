@@ -40,8 +40,8 @@ fn one_node_grows_to_three_and_five_shrinks_to_three_and_is_restarted_node_by_no
         }
         site.expect_members(&left);
         site.expect_event("store-5", "added as a learner");
-        site.expect_event("store-5", "became a voter");
-        site.expect_event("store-3", "leadership transfer requested");
+        site.expect_event("store-5", "votes");
+        site.expect_event("store-3", "is asked to lead");
         site.expect_event("store-1", "removed from the store");
     });
 }

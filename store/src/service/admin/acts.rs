@@ -28,7 +28,7 @@ impl AdminService {
         };
         match self.propose(command).await? {
             Outcome::Declared(epochs) => {
-                let what = if request.withdraw { "down declaration withdrawn" } else { "declared down" };
+                let what = if request.withdraw { "not down after all" } else { "declared down" };
                 let mut replica = lock(&self.replica);
                 replica.note_event(frontend.as_str(), what, by, !request.withdraw);
                 replica.look_at_states();
@@ -129,7 +129,7 @@ impl AdminService {
                     super::warnings::of_stranger(&lock(&self.replica), &frontend)
                 };
                 if changed {
-                    let what = if request.on { "draining" } else { "undrained" };
+                    let what = if request.on { "draining" } else { "serves again" };
                     let mut replica = lock(&self.replica);
                     replica.note_event(frontend.as_str(), what, by, false);
                     replica.look_at_states();

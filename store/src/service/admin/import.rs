@@ -28,7 +28,7 @@ impl AdminService {
         tracing::info!(event = "leases_imported", "{taken} leases imported {by}");
         // Only the last piece is an event, or a large import would push all else out of the journal.
         if results.len() < HOSTS_AT_ONCE {
-            let what = if request.replace { "imported, replacing existing leases" } else { "imported" };
+            let what = if request.replace { "imported, in place of others" } else { "imported" };
             lock(&self.replica).note_event("leases", what, by, false);
         }
         Ok(v1::ImportLeasesAnswer { results })

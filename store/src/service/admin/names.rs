@@ -63,7 +63,7 @@ impl AdminService {
         self.lead(words::no_quorum).await?;
         self.need_present_release()?;
         let (what, is_last) = (
-            if order.forget { "removals abandoned" } else { "updates retried" },
+            if order.forget { "removals given up" } else { "updates repeated" },
             order.addresses.len() < NAMES_AT_ONCE,
         );
         let changed = match self.propose(Command::RepeatNames(order)).await? {

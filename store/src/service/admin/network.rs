@@ -67,7 +67,7 @@ impl AdminService {
         let command = Command::ApplyNetwork { expected_version, network: Box::new(network), about };
         match self.propose(command).await? {
             Outcome::NetworkApplied { version } => {
-                let what = format!("version {version} applied");
+                let what = format!("version {version} is in force");
                 lock(&self.replica).note_event("network", &what, &super::super::audit::by(caller), false);
                 Ok(v1::ApplyNetworkAnswer { version, ..answer })
             }

@@ -45,13 +45,13 @@ impl AdminService {
         let mut replica = lock(&self.replica);
         let state = replica.machine.lease(prefix).map_or("not leased", |lease| lease.state.name());
         let what = match (outcome, act) {
-            (Outcome::Quarantined(true), QuarantineAct::End) => "lease revoked".to_owned(),
+            (Outcome::Quarantined(true), QuarantineAct::End) => "lease taken back".to_owned(),
             (Outcome::Quarantined(true), QuarantineAct::Lift) => "quarantine lifted".to_owned(),
             (Outcome::Quarantined(true), QuarantineAct::Hold(u64::MAX)) => {
-                "quarantined indefinitely".to_owned()
+                "in quarantine without end".to_owned()
             }
             (Outcome::Quarantined(true), QuarantineAct::Hold(ms)) => {
-                format!("quarantined for {}", span_words(ms))
+                format!("in quarantine for {}", span_words(ms))
             }
             (Outcome::Quarantined(false), QuarantineAct::Lift) => {
                 return Err(Status::failed_precondition(format!(

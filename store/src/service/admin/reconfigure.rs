@@ -50,7 +50,7 @@ impl AdminService {
         let leases = leases::count_reconfigurable(&self.replica, &filter).await;
         match self.propose(Command::Reconfigure { whom, message }).await? {
             Outcome::ReconfigureOrdered { number } => {
-                let what = format!("asked to send {}", words::message(message));
+                let what = format!("asked for {}", words::message(message));
                 lock(&self.replica).note_event(&subject, &what, by, false);
                 Ok(v1::ReconfigureAnswer { number, leases })
             }

@@ -258,7 +258,7 @@ impl Term<'_> {
                     && replica.zone_problems.insert(line.zone, why.clone()).is_none()
                     && zone.may_tell("waits", now)
                 {
-                    replica.note_event(&subject, "updates stalled", &why, true);
+                    replica.note_event(&subject, "updates wait", &why, true);
                 }
                 return self.release(&job);
             }
@@ -266,14 +266,14 @@ impl Term<'_> {
         zone.answered();
         zone.idle.extend(line.stream.map(|stream| (line.server, stream)));
         if replica.zone_problems.remove(&line.zone).is_some() && zone.may_tell("goes on", now) {
-            replica.note_event(&subject, "updates resumed", "the DNS server is responding", false);
+            replica.note_event(&subject, "updates go on", "the DNS server is responding", false);
         }
         let trouble = match &verdict {
             Verdict::Done => None,
             Verdict::Taken => {
-                Some(("name conflict", "the name belongs to another client or was added manually"))
+                Some(("a name is taken", "the name belongs to another client or was added manually"))
             }
-            Verdict::Refused(why) => Some(("update refused", why.as_str())),
+            Verdict::Refused(why) => Some(("an update is refused", why.as_str())),
         };
         if let Some((what, why)) = trouble.filter(|(what, _)| zone.may_tell(what, now)) {
             let reason = format!(

@@ -171,7 +171,7 @@ pub(super) async fn note_joins(node: RaftNode<Replica>) {
     let mut joined = node.joined();
     while joined.changed().await.is_ok() {
         let name = joined.borrow_and_update().clone();
-        lock(node.holder()).note_event(&name, "became a voter", "joined with an empty data directory", false);
+        lock(node.holder()).note_event(&name, "votes", "joined with an empty data directory", false);
     }
 }
 

@@ -10,12 +10,12 @@ pub(super) fn event<'c>(change: &'c Change, result: &Result<(), Unfinished>) -> 
         (Change::Add(node), Ok(())) => {
             (node.name.as_str(), format!("added as a learner at {}", node.address))
         }
-        (Change::Promote(name), Ok(())) => (name.as_str(), "became a voter".to_owned()),
+        (Change::Promote(name), Ok(())) => (name.as_str(), "votes".to_owned()),
         (Change::Remove(name), Ok(())) => (name.as_str(), "removed from the store".to_owned()),
         (Change::Replace(name, node), Ok(())) => (name.as_str(), format!("replaced by {node}")),
         (Change::Replace(name, node), Err(_)) => (name.as_str(), format!("is being replaced by {node}")),
         (Change::Move(node), Ok(())) => (node.name.as_str(), format!("moved to {}", node.address)),
-        (Change::Lead(name), Ok(())) => (name.as_str(), "leadership transfer requested".to_owned()),
+        (Change::Lead(name), Ok(())) => (name.as_str(), "is asked to lead".to_owned()),
         _ => return None,
     })
 }
