@@ -47,6 +47,12 @@ fn hosts_are_added_imported_exported_and_removed() {
     assert!(run(&format!("{add}9"), 0).0.starts_with("Hosts: 1 added.\nReservation changes are in effect"));
     run(&format!("{add}a"), 5);
     assert_eq!(data(&format!("{add}a --replace"), 0)["changed"], 1);
+    let audit = data("audit", 0);
+    let puts: Vec<_> = audit.as_array().unwrap().iter().filter(|r| r["call"] == "Admin/PutHosts").collect();
+    assert_eq!([&puts[0]["result"], &puts[1]["result"]], ["refused", "done"], "{audit}");
+    assert!(puts[0]["reason"].as_str().unwrap().contains("host `nas`"), "{audit}");
+    let events = data("events --filter subject=network", 0);
+    assert_eq!([&events[0]["what"], &events[0]["label"]], ["version 1 is in force", "version 1 applied"]);
     assert_eq!(data("hosts --address 2001:db8::a", 0)["hosts"][0]["options"], json!({ "sol_max_rt": 3600 }));
     assert_eq!(data("hosts list --name nas", 0)["hosts"][0]["source"], "file");
 

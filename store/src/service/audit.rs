@@ -6,7 +6,7 @@
 use super::clock;
 use super::replica::{Replica, SharedReplica, lock};
 use leasehold_proto::identity::{Caller, PeerInfo, Role, require_role};
-use leasehold_proto::v1::AuditRecord;
+use leasehold_proto::v1::{AuditRecord, ChangeHostsAnswer};
 use leasehold_store_core::machine::{Command, FORMAT_VERSION};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -204,9 +204,32 @@ impl Audited {
 
     /// Notes the result, and hands it on.
     pub(super) fn end<A>(&self, result: Result<A, Status>) -> Result<Response<A>, Status> {
+        self.finish(result, |_| ("done".to_owned(), String::new()))
+    }
+
+    /// Like [`Self::end`], for hosts, which are rejected individually while the RPC itself succeeds.
+    pub(super) fn end_hosts(
+        &self,
+        result: Result<ChangeHostsAnswer, Status>,
+    ) -> Result<Response<ChangeHostsAnswer>, Status> {
+        self.finish(result, |ChangeHostsAnswer { results, .. }| {
+            let rejected: Vec<_> = results.iter().filter(|host| !host.refusal.is_empty()).collect();
+            let Some(first) = rejected.first() else { return ("done".to_owned(), String::new()) };
+            let outcome = if rejected.len() == results.len() { "refused" } else { "done" };
+            let reason = format!("{} of {} rejected: {}", rejected.len(), results.len(), first.refusal);
+            (outcome.to_owned(), shortened(&reason))
+        })
+    }
+
+    /// `describe` returns the result and the reason to record if the RPC succeeded.
+    fn finish<A>(
+        &self,
+        result: Result<A, Status>,
+        describe: fn(&A) -> (String, String),
+    ) -> Result<Response<A>, Status> {
         let mut record = self.record.clone();
         (record.result, record.reason) = match &result {
-            Ok(_) => ("done".to_owned(), String::new()),
+            Ok(answer) => describe(answer),
             Err(status) if status.code() == Code::Unavailable => (String::new(), shortened(status.message())),
             Err(status) => ("refused".to_owned(), shortened(status.message())),
         };

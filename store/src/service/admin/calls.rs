@@ -211,13 +211,13 @@ impl Admin for AdminService {
     async fn put_hosts(&self, request: Request<PutHostsRequest>) -> Answer<ChangeHostsAnswer> {
         let names = some(&request.get_ref().hosts, |host| host.name.clone());
         let call = self.audited(&request, &Role::OPERATING, &names)?;
-        call.end(self.put_some_hosts(request.into_inner(), &call.by).await)
+        call.end_hosts(self.put_some_hosts(request.into_inner(), &call.by).await)
     }
 
     async fn remove_hosts(&self, request: Request<RemoveHostsRequest>) -> Answer<ChangeHostsAnswer> {
         let call =
             self.audited(&request, &Role::OPERATING, &some(&request.get_ref().names, String::clone))?;
-        call.end(self.remove_some_hosts(request.into_inner(), &call.by).await)
+        call.end_hosts(self.remove_some_hosts(request.into_inner(), &call.by).await)
     }
 
     async fn list_reservation_waits(
