@@ -8,6 +8,7 @@
 pub mod convert;
 #[cfg(test)]
 mod documented;
+pub mod event;
 pub mod expression;
 pub mod feed;
 pub mod histogram;
@@ -29,6 +30,8 @@ pub mod session;
 pub mod time;
 pub mod tls;
 pub mod trace;
+pub mod unavailable;
+mod warning;
 pub mod words;
 
 /// Generated from `proto/leasehold/v1/*.proto`.

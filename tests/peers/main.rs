@@ -3,6 +3,9 @@
 //! In each round every [`Contestant`] starts anew, in network namespaces of its own, and gets the same load. So a busy
 //! hour of the machine hits all of them alike. [`rates`] measures that, [`cores`] what a second core gains, and
 //! [`scale`] what many leases cost Leasehold. The figures are printed as tables, and saved as JSON and as charts.
+//!
+//! To evaluate a change, measure both binaries in one run, with `--only kea,leasehold --other FILE`. Separate runs
+//! differ by more than most changes gain.
 
 mod charts;
 mod contestant;
@@ -50,7 +53,7 @@ struct Options {
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(0..=100))]
     scale_rounds: u32,
     /// The folder for the JSON, the tables and the charts.
-    #[arg(long, value_name = "FOLDER", default_value = "target/bench")]
+    #[arg(long, value_name = "DIR", default_value = "target/bench")]
     out: PathBuf,
 }
 

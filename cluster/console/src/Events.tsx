@@ -6,8 +6,8 @@ export function Events() {
   const { events } = useCluster();
   const [filter, setFilter] = useState("");
   const [onlyAlarms, setOnlyAlarms] = useState(false);
-  const fits = ({ subject, what, reason, alarm }: ClusterEvent) =>
-    (alarm || !onlyAlarms) && `${subject} ${what} ${reason}`.toLowerCase().includes(filter.trim().toLowerCase());
+  const fits = ({ subject, label, reason, alarm }: ClusterEvent) =>
+    (alarm || !onlyAlarms) && `${subject} ${label} ${reason}`.toLowerCase().includes(filter.trim().toLowerCase());
   return (
     <>
       <h1>Events</h1>
@@ -16,15 +16,15 @@ export function Events() {
           Filter <input type="search" value={filter} onChange={(event) => setFilter(event.target.value)} />
         </label>
         <label>
-          <input type="checkbox" checked={onlyAlarms} onChange={(event) => setOnlyAlarms(event.target.checked)} /> Only
-          alarms
+          <input type="checkbox" checked={onlyAlarms} onChange={(event) => setOnlyAlarms(event.target.checked)} />{" "}
+          Alarms only
         </label>
       </div>
       <div className="card">
         <EventList events={events.filter(fits)} />
       </div>
       <p className="quiet">
-        These are among the latest 200. <code>leasehold admin events</code> lists all that the store keeps.
+        This page covers the latest 200 events. Run <code>leasehold admin events</code> to list all stored events.
       </p>
     </>
   );
@@ -39,7 +39,7 @@ export function EventList({ events }: { events: ClusterEvent[] }) {
           <li key={event.number}>
             <time className="quiet">{moment(event.time)}</time>
             <span>
-              {event.alarm && <span className="tag bad">alarm</span>} <strong>{event.subject}</strong> {event.what}
+              {event.alarm && <span className="tag bad">alarm</span>} <strong>{event.subject}</strong> {event.label}
               {event.reason && <span className="quiet">: {event.reason}</span>}
             </span>
           </li>

@@ -3,6 +3,8 @@
 //! A requestor resumes by a time in whole seconds. So the changes of a second are sent together once it is over, by the
 //! times in the log, and the last of them has the next second as its base time. From there any frontend goes on without a
 //! gap or a double.
+//!
+//! Limitation: on shutdown the connection closes without the LEASEQUERY-DONE that RFC 7653 recommends.
 
 use std::io;
 use std::time::Duration;
@@ -82,8 +84,10 @@ pub(super) async fn stream(
     let (mut next, mut missing) = (next_piece(&mut watch).await, None);
     if next == Err(FeedError::TooOld) {
         watch = desk.feed.watch(selection, None);
-        (next, missing) =
-            (next_piece(&mut watch).await, Some((status::DATA_MISSING, "ask in bulk for what was before")));
+        (next, missing) = (
+            next_piece(&mut watch).await,
+            Some((status::DATA_MISSING, "use bulk leasequery for earlier changes")),
+        );
     }
     let mut piece = match next {
         Ok(piece) => piece,

@@ -2,7 +2,7 @@
 //! and how often they may occur in a message.
 //!
 //! Knows only names and types. [`super::grammar`] reads the types. Sources: the IANA registry of DHCPv6 option codes
-//! for the columns ("Client ORO", "Singleton Option"), and the document in each row for its type. `docs/options.md` has
+//! for the columns ("Client ORO", "Singleton Option"), and the document in each row for its type. `docs/reference/options.md` has
 //! the same table, and a test compares the two.
 
 /// How many instances of an option one place may have, and how they are written.
@@ -162,9 +162,9 @@ const fn asked_for(first: u16, last: u16, what: &'static str) -> Reserved {
 
 /// All codes that cannot be configured, in order.
 pub const RESERVED: &[Reserved] = &[
-    no(0, 0, "no option"),
+    no(0, 0, "not a valid option code"),
     no(1, 2, "identifiers: see `server_duid`"),
-    no(3, 6, "leases and requests for options"),
+    no(3, 6, "leases and Option Request"),
     no(7, 7, "Preference: see `preference`"),
     no(8, 9, "Elapsed Time and Relay Message"),
     no(11, 11, "Authentication: see `reconfigure`"),
@@ -176,24 +176,24 @@ pub const RESERVED: &[Reserved] = &[
     no(19, 20, "Reconfigure: see `reconfigure`"),
     no(25, 26, "leases"),
     no(37, 38, "Remote-Id and Subscriber-Id, which relays send"),
-    asked(39, "Client FQDN, which answers the client's own"),
+    asked(39, "Client FQDN, which is derived from the client's request"),
     no(43, 43, "Echo Request, which relays send"),
     no(44, 48, "leasequery"),
     no(53, 53, "Relay-Id, which relays send"),
     no(66, 66, "options that relays supply: see `relay_supplied`"),
     asked(67, "PD Exclude: see `exclude_length`"),
     no(68, 68, "virtual subnets, which relays choose"),
-    no(79, 81, "what relays and leasequery tell"),
+    no(79, 81, "relay and leasequery data"),
     asked(85, "a row of `address_selection`"),
     no(87, 87, "DHCPv4 over DHCPv6"),
     no(89, 89, "a part of `map_e` and `map_t`"),
     no(91, 93, "parts of `map_e`, `map_t` and `lightweight_4over6`"),
     no(100, 102, "leasequery"),
-    no(105, 110, "access networks, which relays tell"),
+    no(105, 110, "access network identifiers, which relays send"),
     no(112, 112, "MUD URL, which clients send"),
     no(114, 134, "failover between servers"),
     no(135, 135, "Relay Source Port"),
-    no(138, 140, "link-layer addresses as leases"),
+    no(138, 140, "link-layer address assignment"),
     asked(148, "Address Registration: see `register_addresses`"),
 ];
 

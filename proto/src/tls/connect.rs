@@ -25,7 +25,7 @@ use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::Service;
 
-use super::error::{ConnectError, TlsError, explain_io};
+use super::error::{ConnectError, TlsError};
 use super::listen::is_loopback;
 use super::live::Chain;
 use super::stream::{PeerStream, StreamHandle};
@@ -113,7 +113,7 @@ impl Connector {
     async fn open_tcp(&self, address: &str) -> Result<(TcpStream, SocketAddr), ConnectError> {
         let unresolved = |detail: String| ConnectError::Resolve { address: address.to_owned(), detail };
         let found = lookup_host(address).await.map_err(|error| unresolved(error.to_string()))?;
-        let mut failure = unresolved("it has no address".to_owned());
+        let mut failure = unresolved("no addresses found".to_owned());
         for peer in found {
             if let Err(refused) = may_dial(&self.security, peer) {
                 failure = refused;
@@ -153,7 +153,9 @@ async fn review(
             continue;
         }
         if let Some(reason) = now.distrusts(&chain) {
-            tracing::warn!(event = "server_distrusted", %peer, reason, "the connection to a server is ended");
+            // Log reference: This process closed its connection to a store node whose certificate is no longer
+            // trusted. This is expected after a revocation. Otherwise, check this process's `ca` and `crl` files.
+            tracing::warn!(event = "server_distrusted", %peer, reason, "closing the connection to a server that is no longer trusted");
             handle.end();
             return;
         }
@@ -166,7 +168,7 @@ pub(super) async fn handshake(
     stream: TcpStream,
     peer: SocketAddr,
 ) -> Result<TlsStream<TcpStream>, ConnectError> {
-    let failed = |error: &io::Error| ConnectError::Handshake { address: peer, reason: explain_io(error) };
+    let failed = |error: &io::Error| ConnectError::handshake(peer, error);
     // The name is not used to verify the server (see `verify`), and TLS never sends an address as a name.
     let mut stream =
         connector.connect(ServerName::IpAddress(peer.ip().into()), stream).await.map_err(|e| failed(&e))?;

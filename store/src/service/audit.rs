@@ -6,7 +6,7 @@
 use super::clock;
 use super::replica::{Replica, SharedReplica, lock};
 use leasehold_proto::identity::{Caller, PeerInfo, Role, require_role};
-use leasehold_proto::v1::AuditRecord;
+use leasehold_proto::v1::{AuditRecord, ChangeHostsAnswer};
 use leasehold_store_core::machine::{Command, FORMAT_VERSION};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -35,7 +35,7 @@ fn call_name(uri: &http::Uri) -> Option<&str> {
 pub(super) fn name_call(mut request: http::Request<tonic::body::Body>) -> http::Request<tonic::body::Body> {
     let uri = request.uri().clone();
     if let Some(call) = call_name(&uri).filter(|call| !call.starts_with("Raft/")) {
-        tracing::debug!(call, "a call has come");
+        tracing::debug!(call, "request received");
         request.extensions_mut().insert(Path(uri));
     }
     request
@@ -115,6 +115,8 @@ fn record_of<T>(request: &Request<T>, subject: &str) -> AuditRecord {
 fn log(record: &AuditRecord) {
     let AuditRecord { call, subject, role, name, certificate, from, result, reason, .. } = record;
     if result == "denied" {
+        // Log reference: The caller's role does not allow the request. Issue a certificate with another role, or
+        // revoke the certificate if the caller is unknown.
         tracing::warn!(
             event = "call_denied",
             call,
@@ -122,7 +124,7 @@ fn log(record: &AuditRecord) {
             name,
             certificate,
             from,
-            "a role does not allow a call"
+            "request denied: the caller's role does not allow it"
         );
     } else {
         tracing::info!(
@@ -135,7 +137,7 @@ fn log(record: &AuditRecord) {
             from,
             result,
             reason,
-            "a call has ended"
+            "request completed"
         );
     }
 }
@@ -170,7 +172,7 @@ pub(super) struct Audited {
 pub(super) fn by(caller: &Caller) -> String {
     match caller.identity() {
         Some(identity) => format!("by {}", identity.name()),
-        None => "by somebody on the store's own host".to_owned(),
+        None => "by an unauthenticated local user".to_owned(),
     }
 }
 
@@ -202,9 +204,32 @@ impl Audited {
 
     /// Notes the result, and hands it on.
     pub(super) fn end<A>(&self, result: Result<A, Status>) -> Result<Response<A>, Status> {
+        self.finish(result, |_| ("done".to_owned(), String::new()))
+    }
+
+    /// Like [`Self::end`], for hosts, which are rejected individually while the RPC itself succeeds.
+    pub(super) fn end_hosts(
+        &self,
+        result: Result<ChangeHostsAnswer, Status>,
+    ) -> Result<Response<ChangeHostsAnswer>, Status> {
+        self.finish(result, |ChangeHostsAnswer { results, .. }| {
+            let rejected: Vec<_> = results.iter().filter(|host| !host.refusal.is_empty()).collect();
+            let Some(first) = rejected.first() else { return ("done".to_owned(), String::new()) };
+            let outcome = if rejected.len() == results.len() { "refused" } else { "done" };
+            let reason = format!("{} of {} rejected: {}", rejected.len(), results.len(), first.refusal);
+            (outcome.to_owned(), shortened(&reason))
+        })
+    }
+
+    /// `describe` returns the result and the reason to record if the RPC succeeded.
+    fn finish<A>(
+        &self,
+        result: Result<A, Status>,
+        describe: fn(&A) -> (String, String),
+    ) -> Result<Response<A>, Status> {
         let mut record = self.record.clone();
         (record.result, record.reason) = match &result {
-            Ok(_) => ("done".to_owned(), String::new()),
+            Ok(answer) => describe(answer),
             Err(status) if status.code() == Code::Unavailable => (String::new(), shortened(status.message())),
             Err(status) => ("refused".to_owned(), shortened(status.message())),
         };

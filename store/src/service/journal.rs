@@ -1,7 +1,11 @@
 //! The way of an event: into the log of this process at once, and with the next entry into the machine's journal.
+//!
+//! Events that a leader cannot commit appear only in its own log. This includes events during an upgrade from 0.1,
+//! if the leader changes before all nodes are upgraded.
 
 use super::clock;
 use super::replica::Replica;
+use leasehold_proto::event::event_label;
 use leasehold_proto::v1;
 use leasehold_store_core::hub::JournalEvent;
 use leasehold_store_core::machine::{Command, EVENTS_MAX, FORMAT_VERSION};
@@ -13,10 +17,14 @@ impl Replica {
     }
 
     pub(super) fn note(&mut self, JournalEvent { at, subject, what, reason, is_alarm }: JournalEvent) {
+        let label = event_label(&what);
         if is_alarm {
-            tracing::warn!(event = "alarm", subject, what, reason, "a state, or an operator's act");
+            // Log reference: A cluster event needs attention. `what` identifies it, for example
+            // COMMUNICATIONS-INTERRUPTED, PARTNER-DOWN, LINK-DOWN, a full pool or an operator override. Run
+            // `leasehold admin status --check` to see whether the problem persists.
+            tracing::warn!(event = "alarm", subject, what, reason, "{subject}: {label}");
         } else {
-            tracing::info!(event = "state_changed", subject, what, reason, "a state, or an operator's act");
+            tracing::info!(event = "state_changed", subject, what, reason, "{subject}: {label}");
         }
         if self.unnoted.len() == EVENTS_MAX {
             self.unnoted.pop_front();

@@ -222,7 +222,10 @@ async fn without_a_quorum_nothing_is_read_and_stale_reads_go_on() {
         refused.message().clone_into(&mut words);
     }
     let missing: Vec<&str> = ["s1", "s2", "s3"].into_iter().filter(|name| *name != leader).collect();
-    let expected = format!("1 of 3 store nodes answers, 2 are needed; missing: {}; ", missing.join(", "));
+    let expected = format!(
+        "no quorum: 1 of 3 store nodes is reachable, 2 are needed; missing: {}; ",
+        missing.join(", ")
+    );
     assert!(words.starts_with(&expected) && words.contains("--stale"), "{words}");
     let stale = admin.status(v1::StatusRequest { stale: true }).await.unwrap().into_inner();
     assert_eq!(stale.network_version, 1);
@@ -252,7 +255,8 @@ async fn a_follower_that_is_left_alone_names_who_is_missing_and_answers_stale_re
         }
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
-    let expected = format!("1 of 3 store nodes answers, 2 are needed; missing: {}; ", others.join(", "));
+    let expected =
+        format!("no quorum: 1 of 3 store nodes is reachable, 2 are needed; missing: {}; ", others.join(", "));
     assert!(words.starts_with(&expected) && words.contains("--stale"), "{words}");
     let nodes = admin.list_store_nodes(v1::ListStoreNodesRequest { stale: true }).await.unwrap().into_inner();
     assert!(
@@ -280,8 +284,8 @@ async fn fo_704_sec_12_a_frontend_that_is_heard_is_not_declared_down_and_one_tha
         |frontend: &str, withdraw| v1::DeclareFrontendDownRequest { frontend: frontend.to_owned(), withdraw };
     let refused = admin.declare_frontend_down(declare("fe-b", false)).await.unwrap_err();
     assert_eq!(refused.code(), Code::FailedPrecondition);
-    assert!(refused.message().contains("being heard"), "{refused}");
-    assert!(refused.message().contains("cut it off from its clients"), "{refused}");
+    assert!(refused.message().contains("still sending heartbeats"), "{refused}");
+    assert!(refused.message().contains("disconnect it from its clients"), "{refused}");
     let refused = admin.declare_frontend_down(declare("fe-b", true)).await.unwrap_err();
     assert!(refused.message().contains("not declared down"), "{refused}");
 
@@ -323,20 +327,26 @@ async fn a_drained_frontend_is_told_and_shown_until_it_serves_again() {
     let drain = |frontend: &str, on| v1::DrainFrontendRequest { frontend: frontend.to_owned(), on };
     let unknown = admin.drain_frontend(drain("fe-x", true)).await.unwrap_err();
     assert_eq!(unknown.code(), Code::NotFound);
-    assert_eq!(unknown.message(), "there is no frontend `fe-x`; there are fe-a, fe-b");
+    assert_eq!(unknown.message(), "there is no frontend `fe-x`; available: fe-a, fe-b");
     let drained = admin.drain_frontend(drain("fe-a", true)).await.unwrap().into_inner();
-    assert!(drained.changed && drained.warnings[0].starts_with("nobody else serves pair: "), "{drained:?}");
+    assert!(
+        drained.changed && drained.warnings[0].starts_with("no other frontend serves relationship pair: "),
+        "{drained:?}"
+    );
     assert!(!admin.drain_frontend(drain("fe-a", true)).await.unwrap().into_inner().changed);
     a.until(&cluster, "it is told", |f| f.draining).await;
     let status = admin.status(v1::StatusRequest { stale: false }).await.unwrap().into_inner();
-    assert!(status.relationships[0].reason.contains("fe-a is being drained"), "{status:?}");
-    assert!(status.warnings[0].starts_with("nobody serves the new clients of pair: "), "{status:?}");
+    assert!(status.relationships[0].reason.contains("fe-a is drained"), "{status:?}");
+    assert!(
+        status.warnings[0].starts_with("no frontend serves the new clients of relationship pair: "),
+        "{status:?}"
+    );
     let undrained = admin.drain_frontend(drain("fe-a", false)).await.unwrap().into_inner();
     assert!(undrained.changed && undrained.warnings.is_empty());
     a.until(&cluster, "it is told", |f| !f.draining).await;
     let follower = cluster.running.keys().find(|name| **name != leader).unwrap().clone();
     cluster.kill(&follower).await;
-    let expected = format!("1 of 3 store nodes does not answer: {follower}");
+    let expected = format!("1 of 3 store nodes is unreachable: {follower}");
     let mut status = v1::StatusAnswer::default();
     for _ in 0..200 {
         status = admin.status(v1::StatusRequest { stale: false }).await.unwrap().into_inner();

@@ -43,7 +43,7 @@ async fn fo_706_a_frontend_that_falls_silent_is_told_though_nobody_asks_for_the_
         let request = v1::ListEventsRequest { stale: true, after: 0 };
         let events = cluster.admin(async |mut admin| admin.list_events(request).await).await.events;
         reasons = events.into_iter().map(|event| event.reason).collect();
-        if reasons.iter().any(|reason| reason.contains("fe-a is not heard")) {
+        if reasons.iter().any(|reason| reason.contains("fe-a is down or disconnected")) {
             return cluster.stop().await;
         }
         tokio::time::sleep(PAUSE).await;
@@ -64,7 +64,7 @@ async fn fo_706_status_warns_of_a_link_that_nobody_serves() {
         let request = v1::StatusRequest { stale: false };
         warnings = cluster.admin(async |mut admin| admin.status(request).await).await.warnings;
         let is_it = |warning: &String| {
-            warning.starts_with("nobody serves the clients on link lan: fe-a: none of its")
+            warning.starts_with("no frontend serves the clients on link lan: fe-a: it has no usable")
         };
         if warnings.iter().any(is_it) {
             return cluster.stop().await;

@@ -16,12 +16,14 @@ const INFINITY_SECS: u32 = u32::MAX;
 pub(in crate::admin) fn block(line: &Line) -> String {
     match line {
         Line::Started { node, frontends } if frontends.is_empty() => {
-            format!("-- {node} leads; no frontend is connected")
+            format!("-- trace started by leader {node}; no frontend is connected")
         }
-        Line::Started { node, frontends } => format!("-- {node} leads and has told {}", frontends.join(", ")),
-        Line::Listening { frontend } => format!("-- {frontend} follows"),
-        Line::Dropped { by, events } => format!("-- {events} more that {by} had no room for"),
-        Line::Interrupted { reason } => format!("-- interrupted ({reason}): asking anew"),
+        Line::Started { node, frontends } => {
+            format!("-- trace started by leader {node} on {}", frontends.join(", "))
+        }
+        Line::Listening { frontend } => format!("-- {frontend} is tracing"),
+        Line::Dropped { by, events } => format!("-- {by} dropped {events} trace events"),
+        Line::Interrupted { reason } => format!("-- interrupted ({reason}); reconnecting"),
         Line::Event(event) => event_block(event),
     }
 }
@@ -39,7 +41,7 @@ fn event_block(event: &Event) -> String {
     for relay in &event.relays {
         fact("relay", relay_text(relay));
     }
-    fact("asks", asks(event));
+    fact("requested", asks(event));
     fact("link", link(event));
     for ia in &event.answered {
         fact(&format!("{} {}", ia.kind, ia.iaid), answered(ia));
@@ -68,21 +70,53 @@ fn head(event: &Event) -> String {
         let _ = write!(out, " on {interface}");
     }
     if event.occasion != "arrived" {
-        let _ = write!(out, ", {}", event.occasion);
+        let _ = write!(out, ", {}", occasion_label(&event.occasion));
     }
     out
 }
 
+/// The human-readable form of the JSON field `occasion`, whose values are stable.
+fn occasion_label(occasion: &str) -> &str {
+    match occasion {
+        "judged-anew" => "re-evaluated",
+        "asked-anew" => "adoption query retried",
+        "undecided-in-time" => "adoption query timed out",
+        "partner-had-its-time" => "timed out waiting for the partner",
+        "partner-gave-no-sign" => "no binding update from the partner",
+        "range-came" => "range granted",
+        "no-range-in-time" => "timed out waiting for a range",
+        "partner-had-two-seconds" => "two-second hold ended",
+        "caught-up" => "after waiting for missed updates",
+        "looked-up" => "after waiting for a store lookup",
+        "decided" => "adoption query completed",
+        "held-answer" => "outcome of the held Reply",
+        other => other,
+    }
+}
+
 fn decision(event: &Event) -> String {
-    let mut out = event.decision.clone();
+    let mut out = match event.decision.as_str() {
+        "kept" => "held",
+        "not-sent" => "not sent",
+        other => other,
+    }
+    .to_owned();
     if let Some(answer) = &event.answer {
-        let rapid = if event.rapid_reply { " at once (rapid commit)" } else { "" };
+        let rapid = if event.rapid_reply { " (rapid commit)" } else { "" };
+        let answer = match answer.as_str() {
+            "advertise" => "an Advertise",
+            "reply" => "a Reply",
+            other => other,
+        };
         let _ = write!(out, " with {answer}{rapid}");
     }
     match (event.reason.as_str(), event.text.as_str()) {
         ("", "") => {}
         (reason, "") => {
             let _ = write!(out, ": {reason}");
+        }
+        (_, text) if event.decision == "kept" => {
+            let _ = write!(out, ": {text}");
         }
         (reason, text) => {
             let _ = write!(out, ": {text} ({reason})");
@@ -100,7 +134,7 @@ fn client(event: &Event) -> String {
     parts.extend(event.link_layer.as_ref().map(|mac| format!("link-layer {mac}")));
     parts.extend(event.server_duid.as_ref().map(|duid| format!("to server {duid}")));
     if event.elapsed_ms > 0 {
-        parts.push(format!("trying for {} ms", event.elapsed_ms));
+        parts.push(format!("elapsed time {} ms", event.elapsed_ms));
     }
     parts.join(", ")
 }
@@ -109,8 +143,8 @@ fn relay_text(relay: &Relay) -> String {
     let address =
         |address: Option<std::net::Ipv6Addr>| address.map_or_else(|| "-".to_owned(), |a| a.to_string());
     let mut parts = vec![
-        format!("link {}", address(relay.link_address)),
-        format!("peer {}", address(relay.peer_address)),
+        format!("link-address {}", address(relay.link_address)),
+        format!("peer-address {}", address(relay.peer_address)),
     ];
     for (what, value) in [
         ("interface-id", &relay.interface_id),
@@ -170,12 +204,21 @@ fn lease(lease: &Lease) -> String {
     let Some(answer) = &lease.answer else { return lease.lease.clone() };
     let pool = answer.pool.as_deref().unwrap_or("none");
     format!(
-        "{} {}, preferred {}, valid {}, pool {pool}, range {}",
+        "{} {}, preferred {}, valid {}, pool {pool}, {}",
         lease.lease,
-        answer.what,
+        match answer.what.as_str() {
+            "left" => "not extended",
+            "given again" => "reassigned",
+            other => other,
+        },
         span(answer.preferred_secs),
         span(answer.valid_secs),
-        answer.range
+        match answer.range.as_str() {
+            "own" => "in this frontend's range".to_owned(),
+            "closed" => "in a closed range".to_owned(),
+            "nobody" => "not in a granted range".to_owned(),
+            partner => format!("in {partner}'s range"),
+        }
     )
 }
 
@@ -185,7 +228,7 @@ fn options(event: &Event) -> String {
         parts.push(codes(&event.options_sent));
     }
     if !event.options_left_out.is_empty() {
-        parts.push(format!("left out, too long: {}", codes(&event.options_left_out)));
+        parts.push(format!("omitted (too long): {}", codes(&event.options_left_out)));
     }
     parts.join("; ")
 }
@@ -195,7 +238,7 @@ fn codes(codes: &[u32]) -> String {
 }
 
 fn span(secs: u32) -> String {
-    if secs == INFINITY_SECS { "for ever".to_owned() } else { format!("{secs} s") }
+    if secs == INFINITY_SECS { "forever".to_owned() } else { format!("{secs} s") }
 }
 
 fn time_of_day(wall_ms: u64) -> String {

@@ -29,6 +29,9 @@ const IN_VAIN_MAX: usize = 8;
 impl<S: ReplySink> Desk<'_, S> {
     /// The store's word on a frontend has changed, so this frontend may have to answer messages that it left to its
     /// partner. They are judged anew. `link`: only those of this link.
+    ///
+    /// The partner may already have answered some of them, which can leave a client with an unused lease (R9).
+    /// Ruling that out would delay the takeover.
     pub(in crate::engine) fn judged_anew(&mut self, frontend: &FrontendId, link: Option<LinkId>) {
         let partner = (frontend != self.leases.frontend()).then(|| frontend.clone());
         self.release(Releasing::LeftTo { partner, link });
@@ -158,10 +161,10 @@ impl<S: ReplySink> Desk<'_, S> {
         self.counters.answer(terms.message_type, terms.cause);
         let why = if is_committed {
             self.counters.held_committed += 1;
-            ("committed", "the store has committed what it promises")
+            ("committed", "the store committed the leases")
         } else {
             self.counters.held_waited_out += 1;
-            ("waited-out", "the commit took too long to be waited for")
+            ("waited-out", "timed out waiting for the commit")
         };
         self.trace.fate(self.now, terms.traced.as_deref(), Ok(why));
     }

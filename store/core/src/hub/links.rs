@@ -76,10 +76,10 @@ pub enum LinkDownReason {
 impl fmt::Display for LinkDownReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::NoCarrier => "none of its interfaces there can be used",
-            Self::Deaf => "its partner hears clients there, it hears none, and its own go unanswered",
-            Self::Mute => "it hears clients there and its own go unanswered",
-            Self::NotDraining => "it lives and does not tell the store what it promised",
+            Self::NoCarrier => "it has no usable interface on the link",
+            Self::Deaf => "it receives no client messages there, although its partner does",
+            Self::Mute => "it receives messages there, but its clients are getting no responses",
+            Self::NotDraining => "it is up but is not reporting its leases to the store",
         })
     }
 }
@@ -180,6 +180,9 @@ impl Links {
     }
 
     /// Takes a partner's report of clients of this frontend that stayed unanswered on a link.
+    ///
+    /// Limitation: reports are per link, not per relationship. If the reporter has several partners on the link,
+    /// only those that receive no traffic there are marked.
     pub(super) fn accuse(&mut self, frontend: &FrontendId, link: LinkId, unanswered: u64, now: LocalTime) {
         let judgement = self.judged.entry((frontend.clone(), link)).or_default();
         judgement.slide(now);

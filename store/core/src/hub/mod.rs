@@ -6,7 +6,7 @@
 //! connections, every entry that this node applied, outcomes of the commands it proposed, time. Outputs: [`HubOutput`],
 //! taken by [`Hub::drain`]: messages, connections to close, commands to propose.
 //!
-//! Invariants (docs/design.md#order):
+//! Invariants (docs/design/safety.md#message-ordering):
 //! - A session is sent each entry that concerns it once, in the order of the log. Nothing is left out between
 //!   `Welcome::index` and the entry that it was sent last.
 //! - A record in a load is never older than an entry that was sent before it.
@@ -77,7 +77,7 @@ pub struct HubSettings {
 }
 
 impl Default for HubSettings {
-    /// Lost after 1 s (docs/design-service.md#whether-a-frontend-serves); some 50 MB of history; pieces of about 64 KB.
+    /// Lost after 1 s (docs/design/failover.md#failure-detection); some 50 MB of history; pieces of about 64 KB.
     fn default() -> Self {
         Self {
             liveness_lost_after: Duration::from_secs(1),
@@ -298,10 +298,10 @@ impl Hub {
                 self.refuse_shut_out(id, epoch, machine);
             }
             (Proposal::Batch { .. }, Ok(Outcome::BatchOutOfOrder { applied })) => {
-                let detail = format!("a batch is out of order: the last taken is {applied}");
+                let detail = format!("batch out of order: the last accepted batch is {applied}");
                 self.refuse(id, RefusalReason::Protocol, &detail);
             }
-            (_, Ok(_)) => self.refuse(id, RefusalReason::Protocol, "the store is not founded yet"),
+            (_, Ok(_)) => self.refuse(id, RefusalReason::Protocol, "the cluster is still bootstrapping"),
         }
         self.tell_service();
     }
@@ -446,8 +446,10 @@ impl Hub {
         let refused = Refused {
             reason: RefusalReason::NotLeader,
             detail: match &self.leader_address {
-                Some(address) => format!("this store node does not lead; {address} does"),
-                None => "this store node does not lead, and knows of none that does".to_owned(),
+                Some(address) => {
+                    format!("this store node is not the leader; the last known leader is {address}")
+                }
+                None => "this store node is not the leader, and no leader is known".to_owned(),
             },
             leader_address: self.leader_address.clone(),
         };

@@ -25,16 +25,19 @@ pub(super) struct Reconfigure {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ReconfigureRefusal {
     /// No link ever had `reconfigure`, so no client has a key.
-    #[error("no client has a key: no link ever had `reconfigure`")]
+    #[error("no client has a Reconfigure key: `reconfigure` has never been enabled on a link")]
     NoKeys,
     /// The configuration has no such link or pool.
-    #[error("the link or pool is not in the configuration any more")]
+    #[error("the link or pool has been removed from the configuration")]
     Unknown,
 }
 
 impl Machine {
     /// Stores a secret if there is none yet. A stored one is never replaced, because clients have keys that were
     /// derived from it.
+    ///
+    /// Rotation would require keeping both secrets and recording in each lease which one applies, because a client
+    /// that only renews never receives a new key.
     pub(super) fn keep_secret(&mut self, secret: &ReconfigureSecret, out: &mut Applied) -> Outcome {
         if self.cluster.is_none() {
             return Outcome::NotFounded;

@@ -57,7 +57,7 @@ impl AdminService {
     ) -> Result<v1::RepeatNamesAnswer, Status> {
         if order.addresses.len() > NAMES_AT_ONCE {
             return Err(Status::invalid_argument(format!(
-                "one call takes at most {NAMES_AT_ONCE} addresses"
+                "a request can contain at most {NAMES_AT_ONCE} addresses"
             )));
         }
         self.lead(words::no_quorum).await?;

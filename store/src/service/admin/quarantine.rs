@@ -32,7 +32,7 @@ impl AdminService {
             };
             let Some(pool) = machine.pool(lease.pool) else {
                 return Err(Status::failed_precondition(format!(
-                    "{} is a fixed lease: change its host, or remove it (`leasehold admin hosts`)",
+                    "{} is a fixed lease: change or remove its host reservation (`leasehold admin hosts`)",
                     lease.prefix
                 )));
             };
@@ -55,7 +55,7 @@ impl AdminService {
             }
             (Outcome::Quarantined(false), QuarantineAct::Lift) => {
                 return Err(Status::failed_precondition(format!(
-                    "{prefix} is in no quarantine: it is {state}"
+                    "{prefix} is not quarantined: it is {state}"
                 )));
             }
             (Outcome::Quarantined(false), _) => {
@@ -81,4 +81,4 @@ impl AdminService {
     }
 }
 
-const RESERVE: &str = "To keep clients off an address, reserve it for a host (`leasehold admin hosts add`)";
+const RESERVE: &str = "To stop an address from being assigned, reserve it (`leasehold admin hosts add`)";

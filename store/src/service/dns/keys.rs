@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 /// By how much the clocks of a store node and a DNS server may differ. Source: RFC 8945 §10.
 const FUDGE_SECS: u16 = 300;
 const FILE_LEN_MAX: u64 = 1 << 20;
-const FORM: &str =
-    "write keys as `tsig-keygen NAME` does: key \"NAME\" { algorithm hmac-sha256; secret \"BASE64\"; };";
+const FORM: &str = "expected the format of `tsig-keygen NAME`: key \"NAME\" { algorithm hmac-sha256; secret \"BASE64\"; \
+     };";
 
 /// Why the keys cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -36,9 +36,9 @@ impl Keys {
         let read = std::fs::File::open(file)
             .and_then(|opened| opened.take(FILE_LEN_MAX + 1).read_to_end(&mut octets));
         match read {
-            Err(why) => return Err(error(None, format!("the keys for DNS updates cannot be read: {why}"))),
+            Err(why) => return Err(error(None, format!("cannot read the TSIG keys for DNS updates: {why}"))),
             Ok(len) if len as u64 > FILE_LEN_MAX => {
-                return Err(error(None, format!("has more than 1 MiB: {FORM}")));
+                return Err(error(None, format!("is larger than 1 MiB: {FORM}")));
             }
             Ok(_) => {}
         }
@@ -65,7 +65,8 @@ impl Keys {
                 _ => {
                     return Err((
                         line,
-                        "the algorithm must be hmac-sha256, hmac-sha384 or hmac-sha512: make a new key",
+                        "the algorithm must be hmac-sha256, hmac-sha384 or hmac-sha512: generate a new \
+                         key",
                     ));
                 }
             };
@@ -79,13 +80,7 @@ impl Keys {
                 .and_then(|name| TSigner::new(secret, algorithm, name, FUDGE_SECS).ok());
             if keys
                 .0
-                .insert(
-                    name,
-                    signer.ok_or((
-                        line,
-                        "the key's name is no domain name, or its quotes are not plain ones",
-                    ))?,
-                )
+                .insert(name, signer.ok_or((line, "the key name must be a domain name in straight quotes"))?)
                 .is_some()
             {
                 return Err((line, "an earlier key has the same name"));

@@ -58,7 +58,7 @@ fn a_new_site_has_no_finding_until_its_link_or_port_fails() {
 
         serving.kill()?;
         let _other_server = lab.inside(machine, || UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 547)))??;
-        expect_found("another program has port 547", ("port", "holds UDP [::]:547"), look);
+        expect_found("another program has port 547", ("port", "is using UDP [::]:547"), look);
         Ok(())
     })
     .unwrap();
@@ -82,7 +82,7 @@ fn a_firewall_that_shuts_one_way_is_found() {
             let rule = format!("add rule inet lab in ip6 saddr fd00:5::{from} tcp dport 7547 drop\n");
             lab.firewall(Node::Store(to), &rule)?;
         }
-        expect_found("one way between store nodes is shut", ("reach", "which answers this machine"), || {
+        expect_found("one way between store nodes is shut", ("reach", "although this machine can"), || {
             doctor_at(lab, Node::Core, &[], Some(&file("admin")))
         });
         Ok(())

@@ -51,7 +51,7 @@ fn shadow(lab: &Lab, old: &OldServer<'_>) -> Result<Vec<String>> {
 /// The planted difference is found for all four kinds of messages, and no other but for these reasons.
 fn judge(found: &[String], known: &[&str]) -> Result<()> {
     let planted =
-        r#"(dns_servers): live ["2001:db8::53"], Leasehold ["2001:db8::35"]: it comes from [options]"#;
+        r#"(dns_servers): live ["2001:db8::53"], Leasehold ["2001:db8::35"]: configured in [options]"#;
     let (of_planted, others): (Vec<_>, Vec<_>) = found.iter().partition(|line| line.contains(planted));
     // A busy machine may lose a message between the shadow and the server.
     let is_known =
@@ -64,7 +64,7 @@ fn judge(found: &[String], known: &[&str]) -> Result<()> {
 #[ignore = "needs root"]
 fn the_shadow_beside_kea_finds_what_was_planted() -> Result<()> {
     in_lab("the_shadow_beside_kea_finds_what_was_planted", |lab| {
-        judge(&shadow(lab, &OldServer::kea(lab, None)?)?, &["no longer than `mclt`"])
+        judge(&shadow(lab, &OldServer::kea(lab, None)?)?, &["limited to the `mclt`"])
     })
 }
 
@@ -73,7 +73,7 @@ fn the_shadow_beside_kea_finds_what_was_planted() -> Result<()> {
 fn the_shadow_beside_dhcpd_finds_what_was_planted() -> Result<()> {
     in_lab("the_shadow_beside_dhcpd_finds_what_was_planted", |lab| {
         // On a slow machine cached leases age. dhcpd then keeps its timers, and ours follow what is left.
-        let known = ["no longer than `mclt`", "`cache_threshold`", "T1 and T2: live 25m and 40m"];
+        let known = ["limited to the `mclt`", "`cache_threshold`", "T1 and T2: live 25m and 40m"];
         judge(&shadow(lab, &OldServer::dhcpd(lab)?)?, &known)
     })
 }

@@ -12,7 +12,7 @@ use leasehold_proto::v1;
 use super::*;
 
 const EVERYTHING: &str = include_str!("everything.toml");
-const DOCUMENT: &str = include_str!("../../../../../docs/network-file.md");
+const DOCUMENT: &str = include_str!("../../../../../docs/reference/network-file.md");
 
 /// The smallest network, without relationships.
 const LEAST: &str = "[[link]]\nname = \"lan\"\nprefixes = [\"2001:db8:1::/64\"]\n[[pool]]\nname = \"p\"\nlink = \"lan\"\n\
@@ -119,22 +119,22 @@ fn errors_of_options_point_at_their_line() {
     assert_eq!(
         errors(&text),
         "n.toml:2: options.dns_servers: item 2: `dns` is not an IPv6 address
-n.toml:3: options.wpad: is not a known option: define it by [[option]], or write it under `raw` by its code
+n.toml:3: options.wpad: unknown option; define it with [[option]], or set it by code under `raw`
 n.toml:4: options.sol_max_rt: must be from 60 to 86400
-n.toml:5: options.captive_portal: no option has a number with a point in its value
-n.toml:7: options.raw.23: option 23: item 1: ends too early
+n.toml:5: options.captive_portal: an option value cannot contain a floating-point number
+n.toml:7: options.raw.23: option 23: item 1: is truncated
 n.toml:8: options.raw.1: option 1: cannot be configured: identifiers: see `server_duid`
 n.toml:9: options.raw.x: `x` is not an option code"
     );
     let text = format!("[options]\nforce = [\"aftr_name\"]\nvendor_class = {{ 9 = [\"a\"] }}\n{LEAST}");
     assert_eq!(
         errors(&text),
-        "n.toml:2: options.force: `aftr_name` has no value here, where it is to be forced
-n.toml:3: options.vendor_class: nobody may ask for `vendor_class.9`: list it in `force`, or it is never sent"
+        "n.toml:2: options.force: cannot force `aftr_name` because it is not set in this table
+n.toml:3: options.vendor_class: clients cannot request `vendor_class.9`, so it is never sent unless you list it in `force`"
     );
     let text =
         format!("[options]\ndns_servers = [\"::1\"]\nraw = {{ 23 = \"0x{}\" }}\n{LEAST}", "00".repeat(16));
-    assert_eq!(errors(&text), "n.toml:3: options.raw.23: `dns_servers` stands there twice, and may once");
+    assert_eq!(errors(&text), "n.toml:3: options.raw.23: `dns_servers` may appear only once");
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn errors_inside_the_values_of_options_point_at_their_line() {
         errors(&text),
         "n.toml:3: options.vendor_options: 09: is not an enterprise number
 n.toml:6: options.dns_servers: item 2: `dns` is not an IPv6 address
-n.toml:12: options.encrypted_dns: item 2: priority: -1 is not a whole number from 0 on
+n.toml:12: options.encrypted_dns: item 2: priority: -1 is not an unsigned integer
 n.toml:18: options.raw.250: item 2: value: item 2: must be from 0 to 255"
     );
     let text = text.replace("-1", "70000").replace("name = \"a\"\n[options.raw]", "[options.raw]");
@@ -163,8 +163,8 @@ n.toml:18: options.raw.250: item 2: value: item 2: must be from 0 to 255"
         "[options.map_t]\ndefault_mapping = \"::/0\"\n[[options.map_t.rules]]\nflags = 0\nea_length = 0\nprefix = \"::/0\"\n\
          prefix4 = \"0.0.0.0/0\"\n[options.map_t.rules.options.ports]\noffset = 6\npsid_length = 4\npsid = 3\n{LEAST}"
     );
-    let at = "n.toml:11: options.map_t: rules: item 1: options: ports: psid: has bits behind its first 4";
-    assert_eq!(errors(&text), format!("{at} (RFC 7598 §4.5): write 0x3000 for PSID 3"));
+    let at = "n.toml:11: options.map_t: rules: item 1: options: ports: psid: has bits set after the first 4";
+    assert_eq!(errors(&text), format!("{at} (RFC 7598 §4.5); write 0x3000 for PSID 3"));
     read(&text.replace("psid = 3", "psid = 0x3000"));
 }
 
@@ -177,18 +177,18 @@ fn errors_of_options_that_are_sound_by_themselves_point_at_their_own_value() {
     );
     let first = LEAST.lines().count() + 5;
     let at = |line: usize| format!("n.toml:{}: host[1].options", first + line);
-    let ask = "list it in `force`, or it is never sent";
+    let ask = "so it is never sent unless you list it in `force`";
     assert_eq!(
         errors(&text),
         [
-            format!("{}.vendor_class: nobody may ask for `vendor_class.10`: {ask}", at(0)),
-            format!("{}.vendor_class: nobody may ask for `vendor_class.9`: {ask}", at(1)),
+            format!("{}.vendor_class: clients cannot request `vendor_class.10`, {ask}", at(0)),
+            format!("{}.vendor_class: clients cannot request `vendor_class.9`, {ask}", at(1)),
             format!(
-                "{}.raw.39: option 39: cannot be configured: Client FQDN, which answers the client's own",
+                "{}.raw.39: option 39: cannot be configured: Client FQDN, which is derived from the client's request",
                 at(3)
             ),
             format!(
-                "{}.raw.250: option 250: is 1500 octets long, and at most 1430 ever fit into an answer",
+                "{}.raw.250: option 250: is 1500 bytes long; at most 1430 fit in a response",
                 at(6)
             ),
             format!("{}.raw.14: option 14: cannot be configured: Rapid Commit: see `rapid_commit`", at(8)),
@@ -209,7 +209,7 @@ fn an_option_that_is_nearly_right_is_answered_with_the_one_that_was_meant() {
 #[test]
 fn timers_in_the_wrong_order_are_refused_with_their_line() {
     let said = errors(&LEAST.replace("[auto]", "t1 = 0.9\n[auto]"));
-    let at = "n.toml:8: pool[1].t1: may not be above `t2`, nor `t2` above 1, the whole preferred lifetime: ";
+    let at = "n.toml:8: pool[1].t1: must not exceed `t2`, and `t2` must not exceed 1 (the whole preferred lifetime): ";
     assert_eq!(said, format!("{at}`t1` is 0.9, `t2` is 0.8"));
 }
 
@@ -220,11 +220,11 @@ fn errors_of_definitions_classes_and_hosts_point_at_their_line() {
          [[class]]\nname = \"empty\"\n[[class]]\nname = \"empty\"\narchitecture = 7\n\
          [[host]]\nname = \"h\"\nduid = \"00:01\"\n{LEAST}"
     );
-    let rules = "n.toml:3: option[1].code: 23 is `dns_servers`, which needs no definition
-n.toml:8: option[2].type: a list cannot tell where one item of open length ends: give each a length, as len16(string)*
-n.toml:12: class[2].name: `empty` is used twice: names are unique";
+    let rules = "n.toml:3: option[1].code: 23 is the built-in option `dns_servers`, which needs no definition
+n.toml:8: option[2].type: variable-length list items cannot be separated; add a length prefix, as in len16(string)*
+n.toml:12: class[2].name: `empty` is used twice; names must be unique";
     // A DUID that could not be read does not stop the other rules from being checked.
-    let short = "n.toml:16: host[1].duid: a DUID is 3 to 130 octets long, not 2";
+    let short = "n.toml:16: host[1].duid: a DUID must be 3 to 130 bytes long, not 2";
     assert_eq!(errors(&text), format!("{rules}\n{short}"));
     assert_eq!(errors(&text.replace("00:01", "00:01:02")), rules);
 }
@@ -237,18 +237,18 @@ fn errors_of_what_tells_clients_apart_point_at_their_line() {
     );
     assert_eq!(
         errors(&text),
-        "n.toml:3: class[1].vendor_class: `Phone` has no enterprise number in front: write NUMBER:TEXT or NUMBER:0x0102
-n.toml:4: class[1].link_layer: `5g` is not a link-layer address: write 52:54:00:12:34:56, or TYPE/ADDRESS
-n.toml:5: class[1].architecture: must be whole numbers from 0 to 65535
+        "n.toml:3: class[1].vendor_class: `Phone` does not start with an enterprise number; use the form NUMBER:TEXT or NUMBER:0x0102
+n.toml:4: class[1].link_layer: `5g` is not a link-layer address; use the form 52:54:00:12:34:56 or TYPE/ADDRESS
+n.toml:5: class[1].architecture: must be integers from 0 to 65535
 n.toml:6: class[1].relay: `fe-a` is not an IPv6 address
-n.toml:7: class[1].user_class: must be an array, as [\"…\", \"…\"], not a whole number
-n.toml:9: server.relays: 2001:db8::1 has bits set past its length of 32: write the prefix with these bits zero
+n.toml:7: class[1].user_class: must be an array ([\"…\", \"…\"]), not an integer
+n.toml:9: server.relays: 2001:db8::1/32 has host bits set; set those bits to zero
 n.toml:10: server.answer_octets: must be from 1280 to 1500, not 100"
     );
     let text = format!("[[class]]\nname = \"c\"\narchitecture = []\n{LEAST}");
     assert_eq!(
         errors(&text),
-        "n.toml:3: class[1].architecture: has no value, which no client has: leave it out"
+        "n.toml:3: class[1].architecture: an empty list matches no client; add a value or omit the key"
     );
 }
 
@@ -261,20 +261,20 @@ fn errors_of_links_pools_and_relationships_point_at_their_line() {
                 server_duid = { type = \"xy\" }\n";
     assert_eq!(
         errors(text),
-        "n.toml:4: link[1].classes: there is no class `gone`
-n.toml:5: link[1].select[1].relay: is missing: write one of relay, relay_id, interface_id, remote_id and subscriber_id
-n.toml:7: link[1].limits.leases_per_client: must be a whole number from 1 to 4294967294, or \"unlimited\", not 0
-n.toml:8: link[1].limits.messages_per_port: must be a whole number from 1 to 4294967294, or \"unlimited\", not \"many\"
-n.toml:13: pool[1].exclude_subnet: means nothing without `exclude_length`
-n.toml:14: pool[1].allocator: `random` is neither `hashed` nor `in-order`
+        "n.toml:4: link[1].classes: unknown class `gone`
+n.toml:5: link[1].select[1].relay: missing; specify at least one of relay, relay_id, interface_id, remote_id and subscriber_id
+n.toml:7: link[1].limits.leases_per_client: must be an integer from 1 to 4294967294, or \"unlimited\", not 0
+n.toml:8: link[1].limits.messages_per_port: must be an integer from 1 to 4294967294, or \"unlimited\", not \"many\"
+n.toml:13: pool[1].exclude_subnet: requires `exclude_length`
+n.toml:14: pool[1].allocator: invalid value `random`: expected `hashed` or `in-order`
 n.toml:19: relationship[1].preference: must be from 0 to 255, not 256
-n.toml:20: relationship[1].server_duid.type: `xy` is no type of DUID: write llt, ll, en or uuid"
+n.toml:20: relationship[1].server_duid.type: invalid DUID type `xy`: expected llt, ll, en or uuid"
     );
     let two = "[[relationship]]\nname = \"a\"\nprimary = \"fe-a\"\nserver_duid = \"00:03:00:01:0a\"\n";
     let text = format!("{two}{}{LEAST}", two.replace("\"a\"", "\"b\""));
     assert_eq!(
         errors(&text),
-        "n.toml:8: relationship[2].server_duid: is that of another relationship: each is a server of its own"
+        "n.toml:8: relationship[2].server_duid: already used by another relationship; each needs a unique server DUID"
     );
 }
 

@@ -44,8 +44,8 @@ const TABLES: [(&str, &str); 23] = [
 /// The keys that a table of the file may have, taken from the reader's own error message.
 fn known_keys(table: &str) -> BTreeSet<String> {
     let said = errors(&format!("{table}\nno_such_key = 1\n"));
-    let line = said.lines().find(|line| line.contains("no_such_key: is not a known key")).expect(&said);
-    let (_, known) = line.split_once("known are").expect("a list");
+    let line = said.lines().find(|line| line.contains("no_such_key: unknown key")).expect(&said);
+    let (_, known) = line.split_once("valid keys:").expect("a list");
     known.split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }
 
@@ -85,7 +85,10 @@ fn every_key_is_explained_in_the_document_and_used_in_the_file_with_everything()
     for (path, key, value) in found {
         let meaning = value["description"].as_str();
         let is_told = meaning.is_some_and(|meaning| !meaning.contains("](") && !meaning.contains('|'));
-        assert!(is_told, "docs/network-file.md does not explain `{key}` of `{path}` in a table: {meaning:?}");
+        assert!(
+            is_told,
+            "docs/reference/network-file.md does not explain `{key}` of `{path}` in a table: {meaning:?}"
+        );
         let is_used = EVERYTHING.contains(&format!("{key} =")) || EVERYTHING.contains(&format!("[{key}"));
         let only_elsewhere = ["identifier", "uuid", "raw", "select", "limits", "lifetimes", "options"];
         assert!(
